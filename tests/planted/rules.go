@@ -13,6 +13,8 @@ var rules = []rule{
 		"internal/decision/verdict/group.go", "(g.spansNetworks(regions) || !g.spansNetworks(g.voters))", "true"},
 	{"one refused password is no outage", "password-expires",
 		"internal/decision/verdict/blockage.go", "s.isQuorum(all) && s.spansLogins(all)", "s.isQuorum(all)"},
+	{"one region hides no blockage", "liar-flaps",
+		"internal/decision/verdict/blockage.go", "earlier != nil && earlier.isCurrent", "earlier != nil && false"},
 	{"a blockage is on all routes", "two-accounts-one-refused",
 		"internal/decision/verdict/run.go", " && w.testableRoutes()&^r.routes == 0", ""},
 	{"slow mail is not blocked", "all-mail-is-late",

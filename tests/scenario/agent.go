@@ -240,7 +240,7 @@ func (a *agent) send(r *route, isFollowUp bool) {
 	}
 	w.passRelay(r, f.Plus, &f.fate)
 	if e := w.is(a.index, "lies"); e != nil {
-		f.fate = lie(e, r)
+		f.fate = lie(w.now, e, r)
 	}
 
 	a.journal.add(f)
@@ -424,16 +424,21 @@ func (a *agent) scanAll() {
 	}
 }
 
-// flood has a thief report a canary on each route every few seconds, without sending any.
+// flood has a thief report a canary on each route again and again, without sending any.
 func (a *agent) flood() {
 	e := a.w.is(a.index, "lies")
 	if e == nil {
 		return
 	}
 	for _, r := range a.routes {
-		a.submit(a.newFlight(r, false, lie(e, r)))
+		a.submit(a.newFlight(r, false, lie(a.w.now, e, r)))
 	}
-	a.after(7*time.Second, a.flood)
+
+	pause := 7 * time.Second
+	if e.Value == "flap" {
+		pause = 100 * time.Millisecond
+	}
+	a.after(pause, a.flood)
 }
 
 // ownReport returns what the region says of itself. The MX records never change.

@@ -46,7 +46,8 @@ var effects = map[string]string{
 	"split":     "",      // WHO cannot talk to the others
 
 	// A thief has the region's key. With "down" or "up" he reports a flood of canaries that bounce or arrive.
-	// With "frame", those of the first outside account bounce, and the others arrive.
+	// With "frame", those of the first outside account bounce, and the others arrive. With "flap", he
+	// reports ten canaries a second on each route, and changes between failures and arrivals all the time.
 	"lies": "value",
 
 	"reboot":  "number", // coordinator N, or all, restarts from its store
@@ -356,8 +357,8 @@ func (p *parser) arguments(e *Effect, words []string) error {
 	if slices.Contains(takes, "stage") && e.Stage == "" {
 		return fmt.Errorf("at which stage?")
 	}
-	if e.Kind == "lies" && e.Value != "down" && e.Value != "up" && e.Value != "frame" {
-		return fmt.Errorf("%q: want down, up or frame", e.Value)
+	if e.Kind == "lies" && e.Value != "down" && e.Value != "up" && e.Value != "frame" && e.Value != "flap" {
+		return fmt.Errorf("%q: want down, up, frame or flap", e.Value)
 	}
 	return nil
 }

@@ -31,7 +31,7 @@ func TestParseErrors(t *testing.T) {
 		{"regions a\n10:00 fail connect after x", `x:2: fail: time: invalid duration "x"`},
 		{"regions a\n10:00 hold share half", "x:2: hold: strconv.ParseFloat"},
 		{"regions a\n10:00 slow by 5", `x:2: slow: "by" is not understood`},
-		{"regions a\n10:00 a lies often", `x:2: lies: "often": want down, up or frame`},
+		{"regions a\n10:00 a lies often", `x:2: lies: "often": want down, up, frame or flap`},
 		{"regions a\nexpect", `x:2: expect: "" is not understood`},
 		{"regions a\nexpect opened outage", `x:2: expect: "opened outage" is not understood`},
 		{"regions a\nexpect opened outage/post by 10:00", `x:2: expect: no service is named "post"`},

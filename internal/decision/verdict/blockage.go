@@ -42,6 +42,11 @@ func (s *scope) findBlockages() {
 			return !r.isOpen || !s.states[r.region].Fresh
 		}))
 		if !b.isCurrent {
+			// A quorum may still see an earlier blockage. This one then lies within it, and must not take its place as the
+			// newest. Otherwise a single region could hide a stop, by reporting failures and arrivals in turn.
+			if earlier := s.lastBlockage(); earlier != nil && earlier.isCurrent {
+				continue
+			}
 			b.ended = s.earliestOfQuorum(s.eachVoter(func(region int) time.Time { return s.firstArrival(region, b.until) }))
 		}
 		s.blockages = append(s.blockages, b)

@@ -63,16 +63,17 @@ func (w *world) addTurns(region int, fails func(sent time.Time) bool) {
 	}
 }
 
-// addLies adds random results of one region, as a hostile one might send them, in bursts of up to 200 canaries.
+// addLies adds random results of one region, as a hostile one might send them, in bursts of up to 200 canaries. A
+// burst fails, arrives, or keeps changing between the two.
 func (w *world) addLies(t *rapid.T, region int) {
 	for range rapid.IntRange(0, 6).Draw(t, "bursts") {
-		from := start.Add(time.Duration(rapid.IntRange(0, 3590).Draw(t, "from")) * time.Second)
-		gap := rapid.SampledFrom([]time.Duration{time.Millisecond, time.Second, time.Minute}).Draw(t, "gap")
+		from := now.Add(-time.Duration(rapid.IntRange(1, 3600).Draw(t, "ago")) * time.Second)
+		gap := rapid.SampledFrom([]time.Duration{time.Millisecond, time.Second / 5, time.Second, time.Minute}).Draw(t, "gap")
 		routes := rapid.SampledFrom([][]int{{0}, {1}, {0, 1}}).Draw(t, "routes")
-		fails := rapid.Bool().Draw(t, "fails")
+		fails := rapid.SliceOfN(rapid.Bool(), 1, 6).Draw(t, "fails")
 		for i := range rapid.IntRange(1, 200).Draw(t, "canaries") {
 			if sent := from.Add(time.Duration(i) * gap); sent.Before(now) {
-				w.add(sent, region, routes[i%len(routes)], fails)
+				w.add(sent, region, routes[i%len(routes)], fails[i%len(fails)])
 			}
 		}
 	}
@@ -183,6 +184,28 @@ func TestAMinorityPreventsNoBlockage(t *testing.T) {
 			t.Fatalf("blockages after an outage of ten minutes = %+v, want a current one of at least 8m", v.Blockages)
 		}
 	})
+}
+
+// One of the honest regions always has the newest failure. A liar that fails at the same moment makes a quorum with it,
+// and then reports an arrival. That must not take the place of the blockage that the honest regions still see.
+func TestAFlappingRegionHidesNoBlockage(t *testing.T) {
+	onset := now.Add(-10 * time.Minute)
+	for _, gap := range []time.Duration{100 * time.Millisecond, 300 * time.Millisecond, time.Second, step} {
+		t.Run(gap.String(), func(t *testing.T) {
+			w := newWorld(3)
+			w.addTurns(0, since(onset))
+			w.addTurns(1, since(onset))
+			for i := range int(now.Sub(onset) / gap) {
+				w.add(onset.Add(time.Duration(i)*gap), 2, i%2, i%6 < 4)
+			}
+
+			for at := onset.Add(2 * time.Minute); at.Before(now); at = at.Add(17 * time.Second) {
+				if v := w.judgeAt(at, 3).Verdicts[0]; !v.IsBlocked() {
+					t.Errorf("not blocked after a quorum has failed for %v, want it blocked", at.Sub(onset))
+				}
+			}
+		})
+	}
 }
 
 func TestAMinorityHidesNoLoss(t *testing.T) {
