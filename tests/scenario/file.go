@@ -158,7 +158,11 @@ func (u *setup) build() (*config.File, *roster.Roster, error) {
 		r.Services = append(r.Services, f.RosterService(s))
 	}
 	for i, g := range u.regions {
-		r.Regions = append(r.Regions, roster.Region{Name: g.name, Domain: f.Regions[g.name].Network})
+		region := f.Regions[g.name]
+		if region == nil { // YAML has read the name as something else, such as a comment
+			return nil, nil, fmt.Errorf("regions: %q is not a name; use letters, digits and hyphens, and put a comment on its own line", g.name)
+		}
+		r.Regions = append(r.Regions, roster.Region{Name: g.name, Domain: region.Network})
 		role := roster.Agent
 		if i < u.coordinators {
 			role = roster.Both
