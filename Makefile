@@ -3,6 +3,8 @@ SHELL := /bin/bash
 GO ?= go
 # The system's libraries would be 1.5 MB more in memory.
 export CGO_ENABLED ?= 0
+# The packages are built with -trimpath. With the same flag, all targets share what they have compiled.
+export GOFLAGS := $(filter-out -trimpath,$(shell $(GO) env GOFLAGS 2>/dev/null)) -trimpath
 # Property tests use a fixed seed, so that results repeat; `make search` uses new seeds.
 export RAPID_SEED ?= 1
 
@@ -20,13 +22,13 @@ go-version:
 	  $(error mailquorum needs Go $(GO_WANTED) or newer$(if $(GO_FOUND), (this is $(GO_FOUND))): install it from https://go.dev/dl and put it first in PATH))
 
 build: go-version ## build the binary, ./mailquorum, without symbols as in the package
-	$(GO) build -trimpath -ldflags -s -o mailquorum .
+	$(GO) build -ldflags -s -o mailquorum .
 
 package: go-version ## build deb, rpm, apk and an OCI image for amd64 and arm64 into dist/ (Linux); ARCHES=amd64 FORMATS=deb builds one
 	deploy/package/build.sh
 
 demo: build ## show a region's fault that sends no alert, and an outage of the gateway that sends one (30 s)
-	$(GO) run -trimpath ./demo -once
+	$(GO) run ./demo -once
 
 # Some tests wait, so more packages run than there are cores.
 # make lint runs vet, and make race-all draws more cases of each property.
