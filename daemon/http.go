@@ -20,16 +20,26 @@ import (
 	"mailquorum/setup"
 )
 
-// startServers opens the HTTP ports. Each has its own audience: see config.HTTP.
+// startServers opens the HTTP ports. Each has its own audience: see config.HTTP. The main port answers last, so a
+// script that waits for it can use the others at once.
 func (p *process) startServers(a *assembly) error {
 	n := a.plan.node
 	l, err := p.Network.listen(n.Region.Listen)
 	if err != nil {
 		return fmt.Errorf("listening for HTTP: %w. Choose another address with http.listen, or the region's listen", err)
 	}
+	if err := p.openOptionalPorts(a); err != nil {
+		l.Close()
+		return err
+	}
+
 	pages := alsoBelow(rootPath(n), checkHost(a.mux, n, l.Addr()))
 	a.cleanups = append(a.cleanups, node.StartHTTP(l, pages, a.log))
+	return nil
+}
 
+// openOptionalPorts fails if it cannot open a port that a reload has just added. It keeps trying any other.
+func (p *process) openOptionalPorts(a *assembly) (err error) {
 	a.optionalPorts, err = p.listOptionalPorts(a)
 	if err != nil {
 		return err
