@@ -85,3 +85,25 @@ func (b *bubble) hasPagerHeard(text string) bool {
 	}
 	return false
 }
+
+// The next internal test message of the region may be 48 minutes away.
+func TestARepairedRegionIsSoonShownAsWorking(t *testing.T) {
+	t.Parallel()
+	for _, lasts := range []time.Duration{time.Minute, 30 * time.Minute} {
+		t.Run(fmt.Sprint(lasts, " after its ticket"), func(t *testing.T) {
+			inBubble(t, relayFile, func(b *bubble) {
+				time.Sleep(5 * time.Minute)
+				b.cutFromTenant("ap-south", true)
+				b.Tenant.CutIMAP()
+				b.within(20*time.Minute, "ticket", func() bool { return b.hasOpenTicket(api.SubjectRegional) })
+				time.Sleep(lasts)
+
+				b.cutFromTenant("ap-south", false)
+				repaired := time.Now()
+				b.within(5*time.Minute, "working", func() bool { return b.IsShownByAll(IsUpEverywhere) })
+				b.within(10*time.Minute-time.Since(repaired), "the ticket's end", func() bool { return !b.hasOpenTicket(api.SubjectRegional) })
+				b.wantNoAlert()
+			})
+		})
+	}
+}

@@ -67,6 +67,14 @@ type Observation struct {
 	Refusers roster.ProviderSet `json:"Refusers"`
 }
 
+// Reason returns our own error, or else the reply that has left the outcome unknown. It is "" if there is neither.
+func (o *Observation) Reason() string {
+	if o.Error == "" && o.Outcome == probes.Unknown {
+		return o.Reply.String()
+	}
+	return o.Error
+}
+
 // IsAbsent reports whether an accepted canary is not where it should be by now.
 func (o *Observation) IsAbsent() bool {
 	return o.Outcome == probes.Lost || o.Outcome == probes.InFlight && o.Known.Sub(o.Sent) > o.Overdue

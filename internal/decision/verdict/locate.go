@@ -124,6 +124,9 @@ func (st *shareTest) findCandidates(trials []trial) (candidates []candidate) {
 		byValue := map[int][]trial{}
 		for _, t := range trials {
 			value := a.of(t.sample)
+			if t.isSurplus && a != byRegion {
+				continue
+			}
 			if byValue[value] == nil {
 				values = append(values, value)
 			}
@@ -165,7 +168,7 @@ func chanceOfSlice(sl slice, sp *spell, trials []trial) float64 {
 		}
 
 		switch {
-		case !t.at.After(from) || t.at.After(until):
+		case t.isSurplus, !t.at.After(from), t.at.After(until):
 		case sl.has(t.sample):
 			in++
 			inBad += bad

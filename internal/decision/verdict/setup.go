@@ -79,7 +79,7 @@ func (s *scope) followSetup(working *scope, doubts *[]Doubt) {
 	}
 
 	// The first failure may be the first sign of an outage of the whole group, which only the working domains can show.
-	if first := failures[0]; working != nil && !working.hasSentSince(first.Region, first.at) {
+	if first := failures[0]; working != nil && !working.hasSentSince(first.Region, working.routes, first.at) {
 		working.followUp(doubts).addDoubt(Doubt{
 			Routes: working.routes, Regions: 1 << first.Region, Since: first.at, Urgency: Recovering, Asker: first.Region,
 		})
@@ -112,12 +112,6 @@ func (s *scope) showsSetupTrouble(c *sample) bool {
 func (s *scope) failsAtOwnEnds() bool {
 	return !slices.ContainsFunc(s.routes.Members(), func(route int) bool {
 		return !s.isQuorum(s.regionsWhere(route, kind.isOwnEnd))
-	})
-}
-
-func (s *scope) hasSentSince(region int, t time.Time) bool {
-	return slices.ContainsFunc(s.routes.Members(), func(route int) bool {
-		return !s.regions[region].lanes[route].sent.Before(t)
 	})
 }
 
@@ -155,7 +149,7 @@ func (s *scope) describeSetup(service int) *Finding {
 	f.From = f.First
 	f.Until = e.failures[len(e.failures)-1].at
 	if e.common.Outcome == probes.Unknown {
-		f.Cause = vote.Vote{Reason: vote.NoData}
+		f.Cause = vote.Vote{Reason: vote.NoData, Error: e.common.Reason()}
 	}
 	return &f
 }
