@@ -31,3 +31,26 @@ func TestAStallExcusesATimeoutButNoBadCertificate(t *testing.T) {
 		}
 	})
 }
+
+func TestWhenACertificateCountsAsRenewed(t *testing.T) {
+	start := time.Date(2027, 3, 1, 0, 0, 0, 0, time.UTC)
+	certificates := map[rune]expiringCertificate{
+		'a': {Host: "mx1", NotAfter: start.AddDate(0, 0, 5)},
+		'b': {Host: "mx1", NotAfter: start.AddDate(0, 0, 8)},
+		'n': {Host: "mx1"}, // a new one
+		'o': {Host: "mx2"},
+	}
+
+	// Each letter is the certificate of one connection. They are an hour apart.
+	for connections, want := range map[string]rune{
+		"annnn": 'a', "annnnn": 'n', "annnannn": 'a', "babab": 'a', "abbbbb": 'b', "aoooooo": 'a', "nnna": 'a',
+	} {
+		var known expiringCertificate
+		for hour, letter := range connections {
+			known = known.update(start.Add(time.Duration(hour)*time.Hour), certificates[letter], renewalWait)
+		}
+		if !known.NotAfter.Equal(certificates[want].NotAfter) {
+			t.Errorf("after %s, the known certificate is %+v, want %c", connections, known, want)
+		}
+	}
+}

@@ -29,6 +29,7 @@ func TestHintOfTLS(t *testing.T) {
 	}{
 		{x509.HostnameError{Certificate: cert, Host: "mail"}, `for other names: smtp.example.test\x1b; check the host in the address, or for an account, set server_name`},
 		{x509.UnknownAuthorityError{Cert: cert}, "set ca_file"},
+		{x509.UnknownAuthorityError{Cert: cert}, "an intermediate may be missing"},
 		{x509.CertificateInvalidError{Cert: cert, Reason: x509.Expired}, "the certificate has expired: renew it"},
 		{x509.CertificateInvalidError{Cert: &x509.Certificate{NotBefore: time.Now().Add(time.Hour)}, Reason: x509.Expired}, "is valid only from"},
 		{x509.CertificateInvalidError{Cert: cert, Reason: x509.IncompatibleUsage}, "not valid for a server"},
@@ -138,4 +139,27 @@ func TestBothSidesAreSecured(t *testing.T) {
 
 func wantsCertificate(c *tls.Config, ca *mailsim.CA) {
 	c.ClientAuth, c.ClientCAs = tls.RequireAndVerifyClientCert, ca.CertPool()
+}
+
+func TestTheExpiryIsThatOfTheVerifiedChain(t *testing.T) {
+	now := time.Now().Truncate(time.Second)
+	valid := func(from, until int) *x509.Certificate {
+		return &x509.Certificate{NotBefore: now.AddDate(0, 0, from), NotAfter: now.AddDate(0, 0, until)}
+	}
+	leaf, root, ending := valid(-30, 60), valid(-3000, 3000), valid(-3000, 1)
+
+	for name, c := range map[string]struct {
+		verified   [][]*x509.Certificate
+		end        *x509.Certificate
+		isExpiring bool
+	}{
+		"the intermediate ends first":           {[][]*x509.Certificate{{leaf, ending, root}}, ending, true},
+		"the server sends one that is not used": {[][]*x509.Certificate{{leaf, root}}, leaf, false},
+		"another chain lasts longer":            {[][]*x509.Certificate{{leaf, ending, root}, {leaf, root}}, leaf, false},
+	} {
+		f := probes.DescribeHandshake(tls.ConnectionState{PeerCertificates: []*x509.Certificate{leaf, ending}, VerifiedChains: c.verified}, nil)
+		if !f.NotAfter.Equal(c.end.NotAfter) || f.Expiring.Equal(f.NotAfter) != c.isExpiring || f.IsIssuerExpiring != c.isExpiring {
+			t.Errorf("%s: %+v, want the end %v, and expiring = %t", name, f, c.end.NotAfter, c.isExpiring)
+		}
+	}
 }

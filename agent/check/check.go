@@ -227,7 +227,7 @@ func (c *run) warnOfCertificates(results []Result) {
 	warn := func(res *Result, server string, tls *probes.TLSFacts) {
 		if tls != nil && !tls.Expiring.IsZero() && !isWarned[server] {
 			isWarned[server] = true
-			res.addWarning(probes.ExpiryWarning(server, tls.Expiring))
+			res.addWarning(probes.ExpiryWarning(server, tls.Expiring, tls.IsIssuerExpiring))
 		}
 	}
 

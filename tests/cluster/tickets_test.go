@@ -8,6 +8,7 @@ import (
 	"crypto/x509"
 	"encoding/pem"
 	"fmt"
+	"math/rand/v2"
 	"net"
 	"net/http"
 	"os"
@@ -419,6 +420,25 @@ func TestAMailServersExpiringCertificateIsOneTicket(t *testing.T) {
 	})
 }
 
+// Two servers answer for one name, as behind a load balancer. At first the certificate was renewed on only one of them.
+func TestOnlyOneOfTwoServersWasRenewed(t *testing.T) {
+	skipIfShort(t)
+	inWorld(t, dayFile, func(b *bubble) {
+		file, _, _ := strings.Cut(dayFile, "regions:\n")
+		b.startAlone(file + "receiver: {name: eu-west.monitor.test}\n")
+		old, err := b.CA.Expiring(10*roster.Day, tenantHost)
+		b.must(err)
+		renewed, err := b.CA.Leaf(tenantHost)
+		b.must(err)
+
+		random := rand.New(rand.NewPCG(1, 2))
+		for end := time.Now().Add(12 * time.Hour); time.Now().Before(end); time.Sleep(10 * time.Second) {
+			b.must(b.Tenant.UseCertificate([]tls.Certificate{old, renewed}[random.IntN(2)]))
+		}
+		b.renewCertificateAndWantOneTicket()
+	})
+}
+
 // The texts with which the ticket about a mail server's certificate opens and ends.
 const (
 	certificateExpires = "Renew it, and reload the mail server"
@@ -434,7 +454,7 @@ func (b *bubble) renewCertificateAndWantOneTicket() {
 	cert, err := b.CA.Leaf(tenantHost)
 	b.must(err)
 	b.must(b.Tenant.UseCertificate(cert))
-	b.awaitText(20*time.Minute, 1, certificateRenewed)
+	b.awaitText(5*time.Hour, 1, certificateRenewed)
 
 	isOther := func(message string) bool { return !strings.Contains(message, certificateExpires) }
 	if tickets := slices.DeleteFunc(b.Room.Messages(), isOther); len(tickets) != 1 {
