@@ -16,7 +16,6 @@ import (
 
 	"mailquorum/internal/api"
 	"mailquorum/internal/decision/blame"
-	"mailquorum/internal/decision/verdict"
 	"mailquorum/internal/decision/vote"
 	"mailquorum/internal/duration"
 	"mailquorum/internal/wording"
@@ -280,7 +279,7 @@ func writeSights(w io.Writer, now time.Time, s api.Service) {
 
 		fmt.Fprintf(t, "%s\t%s %s\t%s\t%s\t%s\t%s\n",
 			g.Name, cmp.Or(sightMarks[sight], "·"), wording.RegionSight(s, g), formatLasted(now, v.Since), stage,
-			formatAge(now, g.LastArrival), cmp.Or(g.Reply, verdict.ReplyCode(v), "-"))
+			formatAge(now, g.LastArrival), cmp.Or(g.Reply, v.Codes(), "-"))
 	}
 	t.Flush()
 }

@@ -8,6 +8,7 @@ import (
 	"mailquorum/coordinator/notify"
 	"mailquorum/coordinator/records/store"
 	"mailquorum/internal/api"
+	"mailquorum/internal/decision/verdict"
 )
 
 // keepOpen is the Job.KeepUntil of an open ticket. It has no incident that would keep it in the outbox.
@@ -32,14 +33,38 @@ func (c *Coordinator) watchHealth(ctx context.Context) {
 			HasReadFeeds: c.feeds.HasRead,
 		}
 		view.Declared = c.followNotices(now, view.Incidents)
+		obstacles := listObstacles(nf.Node.Judge())
 		for _, p := range nf.Node.Peers(now) {
-			view.Nodes = append(view.Nodes, health.Node{Node: p.Node, Report: p.Report, Fresh: p.Fresh, LinkError: p.LinkError})
+			view.Nodes = append(view.Nodes, health.Node{
+				Node:      p.Node,
+				Report:    p.Report,
+				Fresh:     p.Fresh,
+				LinkError: p.LinkError,
+				Obstacles: obstacles[p.Region],
+			})
 		}
 
 		for _, change := range tracker.Step(now, view, health.ListTickets(nf.Store.ListJobs(true), view.Receipts)) {
 			nf.commitTicket(change)
 		}
 	})
+}
+
+// listObstacles returns health.Node.Obstacles for each region.
+func listObstacles(result *verdict.Result) map[string]map[string]string {
+	byRegion := map[string]map[string]string{}
+	for _, v := range result.Verdicts {
+		for _, b := range v.Ballots {
+			if b.Obstacle == nil {
+				continue
+			}
+			if byRegion[b.Region.Name] == nil {
+				byRegion[b.Region.Name] = map[string]string{}
+			}
+			byRegion[b.Region.Name][v.Service] = b.Obstacle.Reason()
+		}
+	}
+	return byRegion
 }
 
 // commitTicket puts a change into the outbox. It does so without a destination too, which may be added later.

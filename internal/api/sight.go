@@ -42,7 +42,7 @@ func (s Service) SightOf(g Region) Sight {
 		return SightDown
 	case v.IsSuspicious():
 		return SightChecking
-	case g.Fault != "":
+	case g.Fault != "", g.Reply != "":
 		return SightCannotTest
 	}
 	return SightWaiting

@@ -214,6 +214,14 @@ type RouteAccounts struct {
 	ContentSender string // the address from which the messages with a PDF are sent, if that is not the account's usual one
 }
 
+// AccountOf returns the name of the account that reads the route's mail, or else of the one that sends it.
+func (r RouteAccounts) AccountOf(isReading bool) string {
+	if isReading {
+		return r.To
+	}
+	return r.From
+}
+
 // Account returns the account of that name as a region logs in to it, or the zero value.
 func (c Contacts) Account(name, region string) MonitorAccount {
 	if own, ok := c.Accounts[name+"/"+region]; ok {

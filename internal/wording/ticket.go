@@ -214,7 +214,7 @@ func (f SetupFault) fate() string {
 	case vote.Slow:
 		return "have arrived late"
 	case vote.NoData:
-		return "have no result"
+		return "have no result" + onlyIf(f.Cause.Error != "", fmt.Sprintf(", and the error is %q", f.Cause.Error))
 	}
 	return fateOfMessages(f.Cause)
 }

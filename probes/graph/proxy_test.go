@@ -2,7 +2,6 @@ package graph
 
 import (
 	"context"
-	"net/http"
 	"testing"
 
 	"mailquorum/internal/secret"
@@ -29,8 +28,8 @@ func TestWhoseFaultAProxysRefusalIs(t *testing.T) {
 		}
 	}
 
-	send(probes.Failed) // it cannot reach the server
-	for _, status := range []int32{http.StatusForbidden, http.StatusProxyAuthRequired, http.StatusInternalServerError} {
+	send(probes.Unknown) // it cannot reach the server, and its own uplink may be the cause
+	for _, status := range []int32{403, 407, 500, 502, 503, 504} {
 		proxy.Refusal.Store(status)
 		send(probes.Unknown)
 	}

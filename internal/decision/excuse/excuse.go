@@ -94,7 +94,7 @@ var rules = []rule{
 	},
 	{
 		excuse: Greylisted, effect: Ignored, words: "a server greylisted it, and it was not sent again",
-		applies: func(c Case) bool { return c.Outcome == probes.Unknown && c.Reply.Code != 0 },
+		applies: func(c Case) bool { return c.Outcome == probes.Unknown && !c.IsScan && c.Reply.Code/100 == 4 },
 	},
 	{
 		excuse: Full, effect: AccountFails, words: "the test mailbox was full",

@@ -51,7 +51,7 @@ func (rv *regionView) ballot(now time.Time, whole *scope) Ballot {
 		}
 	}
 
-	b.FailingSince = rv.failingSince()
+	rv.addNewestFailures(&b)
 
 	// A region that distrusts its own host abstains, with three exceptions. The first is that its mail arrives, which
 	// shows that its network works although its control probes fail. The second is that its clock is wrong and it sees a
@@ -70,18 +70,18 @@ func (rv *regionView) ballot(now time.Time, whole *scope) Ballot {
 	return b
 }
 
-// failingSince returns when the region's present failures began, on the route that has failed longest, or zero.
-func (rv *regionView) failingSince() (since time.Time) {
+// addNewestFailures sets a ballot's FailingSince and Obstacle, by the region's newest result on each route.
+func (rv *regionView) addNewestFailures(b *Ballot) {
 	for _, route := range rv.scope.routes.Members() {
 		l := rv.scope.regions[rv.region].lanes[route]
 		c := l.newest()
-		if c == nil || !c.kind.isFailure() && (!excuse.DoubtsRegion(c.Observation) || c.kind == arrived) {
-			continue
+		if l.kind() == unknown && c.Reason() != "" {
+			b.Obstacle = c.Observation
 		}
-
-		since = instant.Min(cmp.Or(since, l.began()), l.began())
+		if c != nil && (c.kind.isFailure() || c.kind != arrived && excuse.DoubtsRegion(c.Observation)) {
+			b.FailingSince = instant.Min(cmp.Or(b.FailingSince, l.began()), l.began())
+		}
 	}
-	return since
 }
 
 // isDomainsOwn reports whether the region's failures are in too few of a group's domains to be about the whole group.

@@ -82,7 +82,7 @@ func (b *Ballot) row(now time.Time) vote.Row {
 			Mark:   mark,
 			Word:   cmp.Or(ballotWords[b.Vote.Reason], b.Vote.Reason.String()),
 			Stage:  stageText(b.Vote.Stage),
-			Code:   ReplyCode(b.Vote),
+			Code:   b.Vote.Codes(),
 			Age:    age,
 		}
 	}
@@ -146,70 +146,57 @@ func (v *Verdict) ShortfallReason() string {
 	return "not confirmed yet"
 }
 
-// regionGroups lists the regions that have the same text, so that each text is shown once.
-type regionGroups struct {
-	texts   []string
-	regions [][]string
-}
-
-func (g *regionGroups) add(text, region string) {
-	if i := slices.Index(g.texts, text); i < 0 {
-		g.texts = append(g.texts, text)
-		g.regions = append(g.regions, []string{region})
-	} else if !slices.Contains(g.regions[i], region) {
-		g.regions[i] = append(g.regions[i], region)
+// groupRegions returns each text that describe gives for some region, with the names of those regions. It skips "".
+func (v *Verdict) groupRegions(describe func(*Ballot) string) (texts []string, regions map[string][]string) {
+	regions = map[string][]string{}
+	for _, b := range v.Ballots {
+		text := describe(&b)
+		if text != "" && regions[text] == nil {
+			texts = append(texts, text)
+		}
+		regions[text] = append(regions[text], b.Region.Name)
 	}
+	return texts, regions
 }
 
 // TroubleSummary describes the trouble with our own accounts without server texts: "test messages
 // are refused: 550 5.7.1, in 3 of 3 regions". It returns "" if all accounts work.
 func (v *Verdict) TroubleSummary() string {
-	var g regionGroups
-	for _, b := range v.Ballots {
-		if b.Fresh && b.Account.Reason == vote.OwnAccount {
-			text := accountText(b.Account)
-			if slices.ContainsFunc(b.Faults, vote.Fault.IsFullMailbox) {
-				text = "the test mailbox is full"
-			}
-			g.add(text, b.Region.Name)
-		}
+	texts, regions := v.groupRegions((*Ballot).accountText)
+	for i, text := range texts {
+		texts[i] += fmt.Sprintf(", in %d of %d regions", len(regions[text]), v.N)
 	}
-
-	for i := range g.texts {
-		g.texts[i] += fmt.Sprintf(", in %d of %d regions", len(g.regions[i]), v.N)
-	}
-	return strings.Join(g.texts, "; ")
+	return strings.Join(texts, "; ")
 }
 
 // PathSummary says which regions abstain because they cannot reach the mail servers, and what to check there.
 // It returns "" if none does. listNames joins the names of regions.
 func (v *Verdict) PathSummary(listNames func([]string) string) string {
-	var g regionGroups
-	for _, b := range v.Ballots {
-		if b.Vote.Reason.IsPathFault() {
-			g.add(b.abstentionText(), b.Region.Name)
+	texts, regions := v.groupRegions(func(b *Ballot) string {
+		if !b.Vote.Reason.IsPathFault() {
+			return ""
 		}
+		return b.abstentionText()
+	})
+	for i, text := range texts {
+		texts[i] = "in " + listNames(regions[text]) + ", " + text
 	}
-
-	for i, text := range g.texts {
-		g.texts[i] = "in " + listNames(g.regions[i]) + ", " + text
-	}
-	return strings.Join(g.texts, "; ")
+	return strings.Join(texts, "; ")
 }
 
-func accountText(v vote.Vote) string {
-	what := "test messages are refused"
-	if v.Stage == probes.StageRetrieve {
-		what = "the login to the test mailbox fails"
+// accountText says how one of our accounts is refused in the region, or returns "".
+func (b *Ballot) accountText() string {
+	switch v := b.Account; {
+	case v.Reason != vote.OwnAccount:
+		return ""
+	case slices.ContainsFunc(b.Faults, vote.Fault.IsFullMailbox):
+		return "the test mailbox is full"
+	case v.Stage == probes.StageRetrieve:
+		return strings.TrimSuffix("the login to the test mailbox fails: "+v.Codes(), ": ")
+	case v.Codes() != "":
+		return "test messages are refused: " + v.Codes()
 	}
-
-	if code := ReplyCode(v); code != "" {
-		return what + ": " + code
-	}
-	if v.Stage == probes.StageRetrieve {
-		return what
-	}
-	return what + " at " + stageText(v.Stage)
+	return "test messages are refused at " + stageText(b.Account.Stage)
 }
 
 // stageText names the step at which mail has failed, such as "submit/tls". The login has no prefix, since it can fail
@@ -223,9 +210,6 @@ func stageText(s probes.Stage) string {
 	}
 	return s.Title()
 }
-
-// ReplyCode returns a vote's reply code and enhanced status code, as far as it has them.
-func ReplyCode(v vote.Vote) string { return v.Codes() }
 
 func formatAge(now, then time.Time) string {
 	if then.IsZero() {
