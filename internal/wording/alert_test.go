@@ -66,3 +66,23 @@ func TestALateSuspectIsNotInTheTitle(t *testing.T) {
 		}
 	}
 }
+
+func TestMailThatJoinsAnAlertHasItsOwnStart(t *testing.T) {
+	onset := time.Date(2027, 3, 6, 9, 0, 0, 0, time.UTC)
+	fault := func(d roster.Direction, c verdict.Condition, began time.Time) MailFault {
+		return MailFault{MailFlow: MailFlow{"a.test", d}, Level: api.LevelOutage, Condition: c, Onset: began, CallFirst: roster.Provider{Name: "acme"}}
+	}
+	inbound := fault(roster.Inbound, verdict.Stuck, onset.Add(20*time.Minute))
+
+	for outbound, want := range map[verdict.Condition]string{
+		verdict.Refused:       "a.test: outbound mail is refused since 09:00 UTC. Call Acme first. Inbound mail is stuck since 09:20 UTC.",
+		verdict.PartlyFailing: "a.test: inbound mail is stuck since 09:20 UTC. Call Acme first. Outbound mail is partly failing since 09:00 UTC.",
+		verdict.Stuck: "a.test: inbound and outbound mail is stuck. Call Acme first. " +
+			"It began at 09:00 UTC for outbound and 09:20 UTC for inbound mail.",
+	} {
+		faults := []MailFault{fault(roster.Outbound, outbound, time.Time{}), inbound}
+		if got := (DeliveryTrouble{Faults: faults, Onset: onset, Now: onset.Add(25 * time.Minute)}).Alert().Summary; got != want {
+			t.Errorf("the summary is %q, want %q", got, want)
+		}
+	}
+}

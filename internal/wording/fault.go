@@ -23,6 +23,7 @@ type MailFault struct {
 	Level     api.Level         // outage or degraded
 	Condition verdict.Condition // never working
 	Cause     vote.Vote         // the failure that most regions saw last
+	Onset     time.Time         // its first failure; zero if it began together with the incident
 
 	// At most one of the following groups is set. With none, the first regions have seen the mail work again.
 
