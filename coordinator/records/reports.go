@@ -21,7 +21,7 @@ var ErrNoHistory = errors.New("this coordinator has no history: see its log")
 // Report returns the facts for an incident report: of all that it affected, or only of one domain. It reads the
 // history. It returns api.ErrNoIncident for an unknown ID, and api.ErrNotFound for a domain that the incident lacks.
 func (rs *Records) Report(id, domain string) (api.Report, error) {
-	in, err := rs.incidentOfDomain(id, domain)
+	in, whole, err := rs.incidentOfDomain(id, domain)
 	if err != nil {
 		return api.Report{}, err
 	}
@@ -30,6 +30,7 @@ func (rs *Records) Report(id, domain string) (api.Report, error) {
 	if err != nil {
 		return r, err
 	}
+	r.Unconfirmed = whole.UnconfirmedFates()
 
 	domains, _ := in.AffectedDomains()
 	if domain != "" {
@@ -50,15 +51,17 @@ func (rs *Records) Report(id, domain string) (api.Report, error) {
 	return r, err
 }
 
-// incidentOfDomain returns an incident with a new count of its mail: one domain's part of it, or with "" the whole.
-func (rs *Records) incidentOfDomain(id, domain string) (api.Incident, error) {
+// incidentOfDomain counts an incident's mail anew, and returns one domain's part of it, and the whole. For the domain ""
+// the two are the same.
+func (rs *Records) incidentOfDomain(id, domain string) (part, whole api.Incident, err error) {
 	rs.Refresh()
-	in, err := rs.countedIncident(id)
+	whole, err = rs.countedIncident(id)
 	if err != nil || domain == "" {
-		return in, err
+		return whole, whole, err
 	}
 
-	return rs.counterFor(in, rs.NewMeter(time.Now())).NarrowToDomain(in, domain, time.Now())
+	part, err = rs.counterFor(whole, rs.NewMeter(time.Now())).NarrowToDomain(whole, domain, time.Now())
+	return part, whole, err
 }
 
 // findChanges returns what the tickets about an incident's domains say has changed, from a day before its onset on.
@@ -142,7 +145,7 @@ func (rs *Records) ReadReport(in api.Incident) (api.Report, error) {
 // Canaries returns a function that writes an incident's canaries as CSV: all, or those of one domain. Its errors
 // are those of Report.
 func (rs *Records) Canaries(id, domain string) (write func(io.Writer) error, err error) {
-	in, err := rs.incidentOfDomain(id, domain)
+	in, _, err := rs.incidentOfDomain(id, domain)
 	if err != nil {
 		return nil, err
 	}

@@ -41,6 +41,7 @@ func (b *backlogCount) add(c downtime.Canary, fate api.Fate) {
 	if fate == api.FateLost {
 		one.Lost = 1
 	}
+	one.MayHaveBounced = fate == api.FateMissing && c.MayHaveBounced()
 
 	switch {
 	case hasWaited(fate, c.HasFailed):

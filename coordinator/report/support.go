@@ -221,6 +221,7 @@ func WriteSupportCase(r api.Report, provider string) (string, error) {
 			api.ErrInvalid, wording.Or(domains))
 	}
 
+	r = keepConfirmed(r)
 	names := listContacts(r)
 	switch {
 	case r.Incident.IsFalseAlarm():
@@ -230,7 +231,7 @@ func WriteSupportCase(r api.Report, provider string) (string, error) {
 		return "", fmt.Errorf("%w: the mailbox could not be read, which no message trace shows: "+
 			"send the incident's report instead", api.ErrInvalid)
 	case len(names) == 0:
-		return "", fmt.Errorf("%w: %s", api.ErrInvalid, nothingToTrace)
+		return "", fmt.Errorf("%w: %s", api.ErrInvalid, whyNothingToTrace(r))
 	}
 	provider = strings.ToLower(cmp.Or(provider, names[0]))
 	lookups := filter(r.Lookups, func(l api.Lookup) bool { return strings.ToLower(l.Provider.Name) == provider })
@@ -248,7 +249,20 @@ func WriteSupportCase(r api.Report, provider string) (string, error) {
 	return wording.SupportCase(r, lookups), nil
 }
 
-const nothingToTrace = "no test message of this incident has failed or been late so far, so there is none to trace"
+// keepConfirmed returns a report without the test messages whose fate fewer than a quorum of regions saw.
+func keepConfirmed(r api.Report) api.Report {
+	r.Incident = r.Incident.WithoutFates(r.Unconfirmed)
+	r.Lookups = filter(r.Lookups, func(l api.Lookup) bool { return !slices.Contains(r.Unconfirmed, l.Fate) })
+	return r
+}
+
+func whyNothingToTrace(r api.Report) string {
+	if len(r.Unconfirmed) > 0 {
+		return "too few regions have seen test messages fail in the same way, so there is none to trace: " +
+			"the incident's report lists what each region saw"
+	}
+	return "no test message of this incident has failed or been late so far, so there is none to trace"
+}
 
 // NewSupportPage presents WriteSupportCase in a browser, and has its error about the provider. For an incident of
 // several domains, it offers them.
@@ -260,7 +274,7 @@ func NewSupportPage(r api.Report, provider string) (Document, error) {
 	}
 
 	domains, _ := r.Incident.AffectedDomains()
-	names := listContacts(r)
+	names := listContacts(keepConfirmed(r))
 	switch {
 	case len(domains) > 1:
 		d.About = "A case is about one domain, so that it names no other customer."
@@ -272,7 +286,7 @@ func NewSupportPage(r api.Report, provider string) (Document, error) {
 		d.Summary = []Section{s}
 		return d, nil
 	case len(names) == 0:
-		d.About = wording.Capitalize(nothingToTrace) + "."
+		d.About = wording.Capitalize(whyNothingToTrace(r)) + "."
 		return d, nil
 	}
 

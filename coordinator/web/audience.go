@@ -40,14 +40,15 @@ func (a audience) has(service string) bool {
 	return a.domain == "" || slices.ContainsFunc(a.status.Services, func(s api.Service) bool { return s.Name == service })
 }
 
-// selectIncidents returns the newest public incidents, reduced to the audience's services. An incident is
-// public once it has lasted long enough for an alert, or a person has written an update. A false alarm is not.
+// selectIncidents returns the newest public incidents, reduced to what a quorum saw, and to the audience's services. An
+// incident is public once it has lasted long enough for an alert, or a person has written an update. A false alarm is
+// not.
 func (a audience) selectIncidents(all []api.Incident) (public []api.Incident) {
 	for _, in := range all {
 		if !in.IsDelivery() || in.IsFalseAlarm() || len(public) == maxPublicIncidents {
 			continue
 		}
-		in = a.withInferred(in)
+		in = a.withInferred(in.Confirmed())
 		if !slices.ContainsFunc(in.Services, a.has) {
 			continue
 		}

@@ -13,6 +13,7 @@ import (
 
 	"mailquorum/internal/api"
 	"mailquorum/internal/decision/verdict"
+	"mailquorum/internal/decision/vote"
 )
 
 // customerCase is the outage of d0.test's incoming mail, which a case of TestCustomerTexts changes.
@@ -73,6 +74,15 @@ var customerCases = []struct {
 	{"over, and all has arrived", func(c customerCase) { c.close(api.Mail{Sent: 9, Delayed: 9, Longest: time.Minute}) }},
 	{"over, with a backlog", func(c customerCase) { c.close(api.Mail{Sent: 61, Delayed: 12, Missing: 49}) }},
 	{"over, with a backlog and refusals", func(c customerCase) { c.close(api.Mail{Sent: 9, Failed: 4, Missing: 5}) }},
+	{"over, and the mail may have bounced", func(c customerCase) {
+		c.close(api.Mail{Sent: 9, Missing: 9})
+		c.in.Backlogs = map[string]api.Backlog{c.mx.Name: {From: c.in.Onset, Until: c.in.Closed, Accepted: 9, MayHaveBounced: true}}
+	}},
+	{"over, and only one region was refused and misses mail", func(c customerCase) {
+		c.close(api.Mail{Sent: 30, Delayed: 20, Failed: 4, Missing: 6, Longest: time.Minute})
+		c.in.Votes.Ballots = []vote.Row{{Region: "eu"}, {Region: "us"}, {Region: "ap"}}
+		c.in.MailByRegion = map[string]api.Mail{"ap": {Sent: 10, Failed: 4, Missing: 6}}
+	}},
 	{"over, and one is missing", func(c customerCase) { c.close(api.Mail{Sent: 9, OnTime: 8, Missing: 1}) }},
 	{"over for eight days, and mail is lost", func(c customerCase) {
 		c.in.Onset = c.in.Onset.AddDate(0, 0, -8)
@@ -81,6 +91,10 @@ var customerCases = []struct {
 	}},
 	{"the monitor cannot test", func(c customerCase) {
 		c.mx.State = api.Blind
+		c.st.Incidents = nil
+	}},
+	{"mail that has never worked arrives late", func(c customerCase) {
+		c.mx.State, c.mx.Since, c.mx.LastArrival = api.Unknown, c.st.Now.Add(-time.Hour), c.st.Now
 		c.st.Incidents = nil
 	}},
 }
@@ -134,5 +148,31 @@ func TestCustomerTexts(t *testing.T) {
 	want, _ := os.ReadFile(path)
 	if diff := cmp.Diff(string(want), got.String()); diff != "" {
 		t.Errorf("texts differ from %s; run with -update if this is meant (-want +got):\n%s", path, diff)
+	}
+}
+
+func TestTheLastWordIsOnlyForItsDomains(t *testing.T) {
+	const automatic, written = "may still be waiting", "That mail has bounced."
+	f := domainOutage(2)
+	st := &f.status
+	in := &st.Incidents[0]
+	in.Services = []string{"d0.test-inbound", "d1.test-inbound"}
+	in.State, in.Closed = api.IncidentClosed, st.Now.Add(-time.Second)
+	in.Backlogs = map[string]api.Backlog{in.Services[0]: {Accepted: 7}, in.Services[1]: {Accepted: 9}}
+
+	opt := Options{Services: map[string]ServiceInfo{}}
+	for i, s := range st.Services {
+		st.Services[i] = api.Service{Name: s.Name, State: api.Up, Path: s.Path}
+		opt.Services[s.Name] = ServiceInfo{Domain: s.Domain(), DomainName: s.Domain()}
+	}
+	f.updates = []api.Remark{{ID: "a", Incident: in.ID, At: st.Now, Services: in.Services[:1], Text: written}}
+
+	for path, c := range map[string]struct{ wanted, unwanted []string }{
+		"/":                 {[]string{written, automatic, "none of our 9"}, nil},
+		"/domains/d0.test/": {[]string{written, "Please read our update", `class="hero slow"`}, []string{automatic}},
+		"/domains/d1.test/": {[]string{automatic}, []string{written}},
+	} {
+		_, page, _ := get(t, PublicHandler(f, opt), path)
+		wantTexts(t, path, page, c.wanted, c.unwanted...)
 	}
 }

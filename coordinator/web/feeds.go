@@ -31,7 +31,10 @@ func writeFeed(w io.Writer, v publicView) error {
 	}
 
 	for _, in := range v.Incidents {
-		content := "<p>" + html.EscapeString(in.Outcome) + "</p>"
+		var content string
+		if in.Outcome != "" {
+			content = "<p>" + html.EscapeString(in.Outcome) + "</p>"
+		}
 		for _, u := range in.Updates {
 			if !u.Corrected.IsZero() {
 				u.Text += " (corrected at " + format(u.Corrected) + ")"

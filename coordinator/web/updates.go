@@ -22,13 +22,48 @@ func (a audience) writtenUpdates(in api.Incident) (list []publicUpdate) {
 			continue
 		}
 
-		u := publicUpdate{ID: r.ID, At: r.At, Text: a.hideOtherDomains(r.Text)}
-		if r.Of != "" {
-			u.Corrected = r.Made
-		}
-		list = append(list, u)
+		list = append(list, a.describeUpdate(r))
 	}
 	return list
+}
+
+func (a audience) describeUpdate(r api.Remark) publicUpdate {
+	u := publicUpdate{ID: r.ID, At: r.At, Text: a.hideOtherDomains(r.Text)}
+	if r.Of != "" {
+		u.Corrected = r.Made
+	}
+	return u
+}
+
+// findLastWords returns, for the domains of an incident with a backlog, the newest update that a person has written
+// after the close. Those replace the automatic sentence about the backlog. rest is the incident with only the services
+// of the other domains.
+func (a audience) findLastWords(in api.Incident) (words []publicUpdate, rest api.Incident) {
+	rest = in
+	if in.Closed.IsZero() || !in.HasBacklog() {
+		return nil, rest
+	}
+
+	domainOf := func(service string) string {
+		domain, _ := in.DomainOfService(service)
+		return domain
+	}
+	for _, r := range slices.Backward(updatesOf(in, a.updates)) {
+		isMeant := func(service string) bool {
+			isOfDomain := func(named string) bool { return domainOf(named) == domainOf(service) }
+			return len(r.Services) == 0 || slices.ContainsFunc(r.Services, isOfDomain)
+		}
+		meant := slices.DeleteFunc(slices.Clone(rest.Services), func(service string) bool { return !isMeant(service) })
+		if len(meant) == 0 || !r.At.After(in.Closed) {
+			continue
+		}
+
+		u := a.describeUpdate(r)
+		u.Users = describeUsers(api.Incident{Services: meant}, a.about)
+		words = append(words, u)
+		rest.Services = slices.DeleteFunc(slices.Clone(rest.Services), isMeant)
+	}
+	return words, rest
 }
 
 type publicAnnouncement struct {
@@ -84,7 +119,7 @@ func (a audience) hideOtherDomains(text string) string {
 // draftUpdate words the facts of an incident for its users. It names no domain and no provider, so it suits
 // each public view.
 func draftUpdate(st api.Status, in api.Incident) string {
-	in = st.WithRecovery(in)
+	in = st.WithRecovery(in.Confirmed())
 	a := audience{status: st}
 	return wording.CustomerUpdate(a.listEmail(in), a.listCurrentEmail(in), in, formatMinute(in.Onset, st.Now), st.Now)
 }

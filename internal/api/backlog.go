@@ -12,8 +12,8 @@ import (
 // of the pages.
 const BacklogFollowedFor = roster.Day
 
-// Backlog counts the test messages that were accepted while mail was in trouble. It leaves out those that have bounced
-// or were set aside. A queue that is still being worked off looks just like one that was thrown away.
+// Backlog counts the test messages that were accepted while mail was in trouble. It leaves out those that are known to have
+// bounced, or were set aside. A queue that is still being worked off looks just like one that was thrown away.
 type Backlog struct {
 	From  time.Time `json:"from,omitzero"` // when the trouble began; they were sent between From and Until
 	Until time.Time `json:"until,omitzero"`
@@ -22,6 +22,9 @@ type Backlog struct {
 	Arrived     int       `json:"arrived"`
 	Lost        int       `json:"lost"`
 	LastArrival time.Time `json:"last_arrival,omitzero"`
+
+	// MayHaveBounced is set if some of the missing messages have a sender whose bounces the monitor does not read.
+	MayHaveBounced bool `json:"may_have_bounced,omitempty"`
 
 	// IsInferred is set in the view of one domain, if its own test messages are too few to show the incident's backlog.
 	IsInferred bool `json:"inferred,omitempty"`
@@ -45,7 +48,9 @@ func (b Backlog) Plus(c Backlog) Backlog {
 		Arrived:     b.Arrived + c.Arrived,
 		Lost:        b.Lost + c.Lost,
 		LastArrival: instant.Max(b.LastArrival, c.LastArrival),
-		IsInferred:  b.IsInferred || c.IsInferred,
+
+		MayHaveBounced: b.MayHaveBounced || c.MayHaveBounced,
+		IsInferred:     b.IsInferred || c.IsInferred,
 	}
 }
 
@@ -109,6 +114,7 @@ func (in Incident) narrowBacklogs(services []string) map[string]Backlog {
 		if all := in.BacklogOf(direction); b.Accepted <= 1 && b.Arrived == 0 && !all.IsOver() && !in.Backlog().IsOver() {
 			b.IsInferred = !wasTested || b.Accepted > 0
 			b.From, b.Until = cmp.Or(b.From, all.From), cmp.Or(b.Until, all.Until)
+			b.MayHaveBounced = b.IsInferred && all.MayHaveBounced
 		}
 		own[service] = b
 	}

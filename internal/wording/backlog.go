@@ -19,12 +19,12 @@ type LossAnswer struct {
 	Advice string // whole sentences, which can stand alone
 }
 
-// JudgeLoss answers by an incident's test messages. It says "No" only once the trouble is over and all of them have
-// arrived. Its times are in the location of now.
+// JudgeLoss answers by what a quorum of regions saw of an incident's test messages. It says "No" only once the trouble
+// is over and all of them have arrived. Its times are in the location of now.
 func JudgeLoss(in api.Incident, now time.Time) LossAnswer {
+	in = in.Confirmed()
 	m, b := in.Mail, in.Backlog()
-	refused := onlyIf(m.Failed > 0,
-		"Some of our test messages were refused. A message whose sender gets a bounce must be sent again.")
+	refused := RefusalAdvice(in)
 
 	short := "Not known" + onlyIf(!in.Settled, " yet")
 	if b.Lost > 0 {
@@ -44,6 +44,17 @@ func JudgeLoss(in api.Incident, now time.Time) LossAnswer {
 		return LossAnswer{"Not known", "We cannot tell whether any email is lost."}
 	}
 	return LossAnswer{"No", "All of our test messages arrived."}
+}
+
+// RefusalAdvice tells users that test messages were refused in an incident, and what to do. It is "" if none was.
+func RefusalAdvice(in api.Incident) string {
+	return onlyIf(in.Mail.Failed > 0,
+		"Some of our test messages were refused. A message whose sender gets a bounce must be sent again.")
+}
+
+// mayBeWaiting says what may have become of mail that has not arrived yet.
+func mayBeWaiting(mayHaveBounced bool) string {
+	return "may still be waiting" + onlyIf(mayHaveBounced, " or may have bounced")
 }
 
 func resendAdvice(in api.Incident) string {
@@ -127,7 +138,7 @@ func (r reader) describeBacklog(in api.Incident, now time.Time) string {
 		case in.Settled || g.Lost > 0:
 			sent += " may never have been delivered" + onlyIf(g.Accepted > 0, ": "+countMissing(g.Backlog))
 		default:
-			sent += " may still be waiting" + onlyIf(g.Accepted > 0, ": "+countArrived(g.Backlog)+" so far")
+			sent += " " + mayBeWaiting(g.MayHaveBounced) + onlyIf(g.Accepted > 0, ": "+countArrived(g.Backlog)+" so far")
 		}
 		sentences = append(sentences, sent+".")
 	}
@@ -167,10 +178,18 @@ func between(from, until, now time.Time) string {
 		" and " + until.Format("15:04 MST") + onlyIf(!isToday, day(until))
 }
 
-// DescribeBacklog tells an administrator which of an incident's mail may still be waiting, and how much of it has
-// arrived. It returns "" unless the incident has a backlog. Its times are in the location of now.
+// DescribeBacklog tells an administrator which of an incident's mail may still be waiting, how much of it has arrived,
+// and whether only a few regions miss it. It returns "" unless the incident has a backlog. Its times are in the location
+// of now.
 func DescribeBacklog(in api.Incident, now time.Time) string {
-	return onlyIf(in.HasBacklog(), operators.describeBacklog(in, now))
+	if !in.HasBacklog() {
+		return ""
+	}
+
+	few := in.MinorityMissingMail()
+	return paragraphOf(operators.describeBacklog(in, now), onlyIf(few != nil, fmt.Sprintf(
+		"Only test messages of %s are missing, so the cause may be the monitor's own %s. The public view shows no backlog.",
+		someOf(few), byNumber(len(few), "host", "hosts"))))
 }
 
 // WithBacklog adds to the summary of an incident's resolve how much of its mail is missing, if it has a backlog.
@@ -183,15 +202,26 @@ func (n Notification) WithBacklog(in api.Incident) Notification {
 
 // BacklogTicket is about an incident that has closed before its backlog was over. Its times are in the location of now.
 func BacklogTicket(in api.Incident, now time.Time) Notification {
-	subject := incidentSubject(in, in.Services)
-	return newNotification("Backlog: "+subject,
-		[]string{subject + ": mail from the outage may still be waiting."},
+	subject, b := incidentSubject(in, in.Services), in.Backlog()
+	leads := []string{subject + ": mail from the outage " + mayBeWaiting(b.MayHaveBounced) + "."}
+	return newNotification("Backlog: "+subject, leads,
 		DescribeBacklog(in, now),
-		"The monitor cannot tell yet whether that mail is in a queue or gone. "+
-			"Tell your users to send urgent messages again, and that those may then arrive twice.",
-		supportAdvice(in.ID),
-		"This ticket is resolved when the backlog is over, or after a day. It then gives the count.",
-	).adding(asSentence(countMissing(in.Backlog())))
+		"Queued mail usually arrives by itself, often within minutes. "+
+			"The final count follows when the backlog is over, or after a day.",
+		backlogAction(in),
+	).adding(asSentence(countMissing(b))).adding(onlyIf(in.MinorityMissingMail() != nil, checkMinority(in)))
+}
+
+// checkMinority names the hosts that miss mail, if they are fewer than a quorum.
+func checkMinority(in api.Incident) string { return "Check " + someOf(in.MinorityMissingMail()) + "." }
+
+// backlogAction says where to look for the mail that is missing.
+func backlogAction(in api.Incident) string {
+	if in.MinorityMissingMail() != nil {
+		return "Only the host that sent a test message can see it arrive. " +
+			"Run `mailquorum status` to see whether it is running and can read its mailboxes."
+	}
+	return supportAdvice(in.ID)
 }
 
 // BacklogTicketOver ends the ticket of BacklogTicket with what has become of the mail.
@@ -204,12 +234,17 @@ func BacklogTicketOver(in api.Incident, now time.Time) Notification {
 			[]string{subject + ": the incident was marked as a false alarm."}, all)
 	case !b.IsOver():
 		when := onlyIf(now.Sub(in.Closed) >= api.BacklogFollowedFor, " after a day")
+		action, resend := "Open a support case.", "Tell your users to send urgent messages again. Those may then arrive twice."
+		if in.MinorityMissingMail() != nil {
+			action, resend = checkMinority(in), ""
+		}
 		return newNotification("Mail has still not arrived: "+subject,
 			[]string{subject + ": " + countMissing(b) + when + "."},
 			DescribeBacklog(in, now),
-			supportAdvice(in.ID),
+			resend,
+			backlogAction(in),
 			"No further ticket follows. The monitor looks for each message for seven days, and keeps the report up to date.",
-		).adding("Open a support case.")
+		).adding(action)
 	}
 
 	// Mail also leaves a queue by bouncing.

@@ -180,8 +180,12 @@ type CustomerStatus struct {
 	WithDomains bool    // the view is of several domains, and so names them
 
 	IsInterrupted bool // some test messages are in trouble, but too briefly for an incident
-	HasBacklog    bool // mail from an incident that has closed may still be waiting
 	IsPartial     bool // some domain's external email is not monitored
+	IsUnclear     bool // some mail's state is unknown although there are results, as when its test messages arrive late
+
+	HasBacklog     bool // mail from an incident that has closed may still be waiting
+	MayHaveBounced bool // or that mail may have bounced
+	HasLastWord    bool // a person has written what became of such mail
 }
 
 // Banner returns the headline of a public view, which is one sentence, and the sentences below it.
@@ -212,10 +216,14 @@ func (c CustomerStatus) Banner() (headline, detail string) {
 	case c.IsInterrupted:
 		return "No lasting problem is known.", "Some of our test messages have not arrived. " +
 			"If that lasts, we will report it here."
+	case unknown != nil && c.IsUnclear:
+		return c.describeUnknown(unknown) + ".", "Our latest test messages give no clear answer yet."
 	case unknown != nil:
 		return c.describeUnknown(unknown) + ".", "We have no current measurements. That does not mean that email is failing."
 	case c.HasBacklog:
-		return "New email is arriving, but earlier email may still be waiting.", ""
+		return "New email is arriving, but earlier email " + mayBeWaiting(c.MayHaveBounced) + ".", ""
+	case c.HasLastWord:
+		return "New email is arriving.", "Please read our update about earlier email."
 	case c.IsPartial:
 		return "Email works, as far as we monitor it.", "Our test messages are arriving."
 	}
@@ -297,6 +305,8 @@ func CustomerEvent(in api.Incident, e api.Event) string {
 	case e.What == api.EventClosed && (in.HasBacklog() || in.LastDelayed.After(e.At)):
 		return "The problem is over for new email."
 	case e.What == api.Drained && e.At.Sub(in.Recovering) < time.Minute: // there was no backlog to speak of
+		return ""
+	case e.What == api.Drained && in.Mail.Unknown > 0: // it may not have been the last
 		return ""
 	}
 	return customerEvents[e.What]

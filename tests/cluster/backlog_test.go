@@ -180,3 +180,102 @@ func TestAHoldOfThirtyHours(t *testing.T) {
 		b.oneOfEach(b.Pager)
 	})
 }
+
+// holdAndRelease has the gateway hold all mail until shortly after the alert, and then deliver it. meanwhile runs before
+// the release. It returns the incident once that has closed.
+func (b *bubble) holdAndRelease(meanwhile func()) api.Incident {
+	b.Gateway.Set(mailsim.Hold)
+	b.awaitAlert(b.Pager, 1)
+	time.Sleep(2 * time.Minute)
+	meanwhile()
+	b.Gateway.Release()
+	b.within(20*time.Minute, "the close", func() bool { return !b.firstOutageAt(measured).Closed.IsZero() })
+	time.Sleep(closeSettles)
+	return b.firstOutageAt(measured)
+}
+
+// wantNoAdvice verifies that users are told neither to do something, nor that all is known to have arrived.
+func (b *bubble) wantNoAdvice() {
+	b.Helper()
+	for _, path := range []string{"/public/", "/public/domains/" + Domain + "/", "/public/feed.atom"} {
+		b.wantNoText(path, "refused", "sent again", "send it again", "waiting", "All of our", "The last of our")
+	}
+	b.wantNoText("/public/feed.atom", "not arrived")
+}
+
+func TestOneRegionsTimeoutsAreNotTheProvidersRefusals(t *testing.T) {
+	inBubble(t, backlogFile, func(b *bubble) {
+		b.cutFromTenant("ap-south", true)
+		time.Sleep(time.Minute)
+		in := b.holdAndRelease(func() {})
+		if in.MailByRegion["ap-south"].Failed == 0 {
+			b.Fatalf("the test is wrong: ap-south has had no failure: %+v", in.MailByRegion)
+		}
+
+		b.wantNoAdvice()
+		b.wantNoText("/support/"+in.ID, "refused", "none lost")
+		b.wantText("/support/"+in.ID, "Message 1", "late")
+		b.wantText("/reports/"+in.ID, "ap-south outbound mail: refused")
+		b.wantText("/api/v1/canaries/"+in.ID, ",failed,")
+	})
+}
+
+func TestAHostThatDiesInAnOutageLeavesNoPublicBacklog(t *testing.T) {
+	inBubble(t, edited(backlogFile, "[tickets]", "[room]"), func(b *bubble) {
+		in := b.holdAndRelease(func() { b.kill("ap-south") })
+		if !in.HasBacklog() {
+			b.Fatalf("the test is wrong: ap-south has left no messages behind: %+v", in.MailByRegion)
+		}
+
+		b.wantNoAdvice()
+		b.wantTone("up", "/public/")
+		b.wantNoText("/support/"+in.ID, "not arrived", "none lost")
+		b.wantText("/incidents/"+in.ID, "Only test messages of ap-south are missing", "Check that ap-south can run")
+
+		ticket := fmt.Sprintf("%d of %d test messages have not arrived. Check ap-south.", in.Backlog().Missing(), in.Backlog().Accepted)
+		b.awaitText(10*time.Minute, 1, ticket)
+	})
+}
+
+// The MX records lead to a server that denies relaying. Nobody reads the relay's bounces, so that looks like a queue.
+func TestTheAdministratorHasTheLastWord(t *testing.T) {
+	const (
+		automatic = "may still be waiting or may have bounced"
+		written   = "That mail has bounced."
+	)
+	inBubble(t, edited(backlogFile, "[tickets]", "[room]"), func(b *bubble) {
+		write := func(r api.Remark) api.Remark {
+			r.Kind, r.Incident, r.Author = api.Update, firstOutage, "ann"
+			r, err := b.coordinator("us-east").AddRemark(r)
+			b.must(err)
+			time.Sleep(publicViewAge)
+			return r
+		}
+
+		b.Gateway.Set(mailsim.RcptReply("554 5.7.1 relay access denied"), mailsim.In)
+		b.awaitAlert(b.Pager, 1)
+		early := write(api.Remark{Text: "We are loking into it."})
+		time.Sleep(4 * time.Minute)
+		b.Gateway.Release()
+		b.within(20*time.Minute, "the close", func() bool { return b.firstOutageAt(measured).Final })
+		write(api.Remark{Of: early.ID, Text: "We are looking into it."})
+		b.wantText("/public/", "earlier email "+automatic, "It may then arrive twice.")
+
+		b.awaitText(5*time.Minute, 1, "Queued mail usually arrives by itself")
+		if b.Room.has("Tell your users") {
+			b.Errorf("the first ticket has users resend their mail: %q", b.Room.Messages())
+		}
+
+		update := write(api.Remark{Text: written})
+		for _, path := range []string{"/public/", "/public/domains/" + Domain + "/", "/public/feed.atom"} {
+			b.wantText(path, written)
+			b.wantNoText(path, "may still be waiting", "send it again")
+		}
+		b.wantText("/public/", "New email is arriving. Please read our update")
+		b.wantTone("slow", "/", "/public/")
+		b.wantText("/incidents/"+firstOutage, automatic, "none of our")
+
+		write(api.Remark{Of: update.ID})
+		b.wantText("/public/", "earlier email "+automatic)
+	})
+}

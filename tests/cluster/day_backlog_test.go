@@ -4,14 +4,17 @@ package cluster
 
 import (
 	"cmp"
+	"maps"
 	"regexp"
 	"slices"
+	"strings"
 	"time"
 
 	"mailquorum/coordinator/health"
 	"mailquorum/coordinator/records/store"
 	"mailquorum/internal/api"
 	"mailquorum/internal/instant"
+	"mailquorum/internal/roster"
 	"mailquorum/probes"
 	"mailquorum/tests/fake/mailsim"
 )
@@ -25,6 +28,7 @@ func (d *dayTale) drain(provider, how string) {
 		schedule = mailsim.OldestFirst(takes)
 	}
 	map[string]func(mailsim.Schedule){"gateway": d.Gateway.Drain, "tenant": d.Tenant.Drain}[provider](schedule)
+	d.hasDrained = true
 
 	var services []string
 	for _, f := range d.providerFaults {
@@ -99,11 +103,63 @@ func (d *dayTale) checkBacklogTexts() {
 		if in.Backlog().Missing() < missing && !d.wasJustRepaired() || missing > 0 && callsDelivered.MatchString(text) {
 			d.Fatalf("at %s, %d messages of %s are missing, but it has %+v, and says:\n%s", clockTime(time.Now()), missing, in.ID, in.Backlog(), text)
 		}
-		isPublic := !in.Alerted.IsZero()
+		isPublic := !in.Alerted.IsZero() && countRegionsMissingMail(in) >= roster.QuorumSize(len(allRegions))
 		if isPublic && in.HasRecentBacklog(time.Now()) && time.Since(in.Closed) > closeSettles {
 			d.wantText("/public/", "may still be waiting", "It may then arrive twice.")
 		}
 	}
+}
+
+func countRegionsMissingMail(in api.Incident) (n int) {
+	for _, m := range in.MailByRegion {
+		if m.NotArrived() > 0 {
+			n++
+		}
+	}
+	return n
+}
+
+// checkOneRegionIsNotBelieved verifies that the trouble of one region is not told as the provider's (promise 8). It goes by
+// what the providers have really done: while they have only held mail, nothing may call mail refused, and once they have
+// delivered all of it, nothing may call mail waiting.
+func (d *dayTale) checkOneRegionIsNotBelieved() {
+	troubled := map[string]bool{}
+	for _, f := range d.ownFaults {
+		troubled[f.region] = troubled[f.region] || f.kind != reserveIsEmpty
+	}
+	maps.DeleteFunc(troubled, func(_ string, isTroubled bool) bool { return !isTroubled })
+	if d.mayHaveRefused || len(troubled) != 1 || time.Since(d.adviceRead) < 2*time.Minute {
+		return
+	}
+	d.adviceRead = time.Now()
+
+	untrue := []string{"refused", "must be sent again"}
+	if d.haveAllBeenDeliveredFor(closeSettles) {
+		untrue = append(untrue, "may still be waiting", "send it again", "not arrived")
+	}
+	for region, c := range d.Coordinators() {
+		if troubled[region] {
+			continue
+		}
+
+		_, text, _ := strings.Cut(d.askAsAnn(region, "/public/", nil), "<h2>Incidents</h2>")
+		for _, in := range c.Incidents() {
+			if in.IsDelivery() {
+				text += d.askAsAnn(region, "/support/"+in.ID, nil)
+			}
+		}
+		for _, words := range untrue {
+			if strings.Contains(text, words) {
+				d.Fatalf("at %s, %s says %q:\n%s", clockTime(time.Now()), region, words, text)
+			}
+		}
+	}
+}
+
+// haveAllBeenDeliveredFor reports whether the providers have worked for some time, and have delivered all that they held.
+func (d *dayTale) haveAllBeenDeliveredFor(length time.Duration) bool {
+	isRecent := func(f providerFault) bool { return f.until.IsZero() || time.Since(f.until) < length }
+	return !d.hasDrained && !slices.ContainsFunc(d.providerFaults, isRecent)
 }
 
 // wasJustRepaired reports whether a provider's fault has ended a moment ago. The regions then judge their missing
@@ -126,8 +182,10 @@ func (d *dayTale) checkBacklogTickets() {
 		b := in.Backlog()
 		isLong := in.IsDelivery() && d.countUndelivered(in) > max(1, b.Accepted*3/100)
 		wasOverByClose := b.Missing() == 0 && b.LastArrival.Before(in.Closed.Add(-time.Minute)) && in.Mail.Failed+in.Mail.SetAside == 0
+		since := window{in.Onset, time.Now()}
+		wasSeenByAll := d.countRegions(since, hostIsOff) == 0 && d.countRegions(since, serversAreCut) != 1
 		switch {
-		case has(store.Trigger) && (in.Alerted.IsZero() || wasOverByClose && d.countRegions(window{in.Onset, time.Now()}, hostIsOff) == 0):
+		case has(store.Trigger) && (in.Alerted.IsZero() || wasOverByClose && wasSeenByAll):
 			d.Errorf("%s has a needless ticket about its backlog %+v", in.ID, b)
 		case isLong && !in.Alerted.IsZero() && (!has(store.Trigger) || has(store.Resolve)):
 			d.Errorf("%s has no open ticket about its backlog %+v: %q", in.ID, b, d.tickets())

@@ -125,6 +125,34 @@ func drawBacklogDay(seed uint64, ending string) []string {
 	return p.listLines()
 }
 
+// regionalFaults are the ways in which one region fails during an outage. Each has a verb that begins it, and one that ends it.
+var regionalFaults = [][2]string{{"cut", "reconnect"}, {"crash", "start"}}
+
+// TestSearchRegionalDays is TestSearchDays for days on which a provider holds mail and then delivers all of it, while one
+// region fails or its host dies. That lasts until well after the outage.
+func TestSearchRegionalDays(t *testing.T) {
+	t.Parallel()
+	for i := range max(*dayCount, len(regionalFaults)) {
+		seed := *firstOf + uint64(i)
+		fault := regionalFaults[seed%uint64(len(regionalFaults))]
+		t.Run(fmt.Sprint(fault[0], " seed-", seed), func(t *testing.T) {
+			playDay(t, drawRegionalDay(seed, fault), fmt.Sprintf("go test ./tests/cluster -run 'TestSearchRegionalDays/seed-%d$' -seed %[1]d -v", seed))
+		})
+	}
+}
+
+func drawRegionalDay(seed uint64, fault [2]string) []string {
+	p := &dayPlan{Rand: rand.New(rand.NewPCG(seed, 79))}
+	provider, region := p.oneOf("gateway", "gateway", "tenant"), p.oneOf(allRegions...)
+	began := p.between(5*time.Minute, 20*time.Minute)
+	repaired := p.add(began, p.between(6*time.Minute, 20*time.Minute),
+		provider+" holds "+p.oneOf("inbound", "outbound", "all", "all"), provider+" works")
+
+	at := p.between(began-2*time.Minute, repaired)
+	p.add(at, repaired-at+p.between(5*time.Minute, 20*time.Minute), fault[0]+" "+region, fault[1]+" "+region)
+	return p.listLines()
+}
+
 //go:embed testdata/days
 var savedDays embed.FS
 

@@ -44,6 +44,7 @@ var allServices = []string{Inbound, Outbound, Internal}
 //	crash REGION           likewise, without notifying the others
 //	start REGION           its host is back
 //	close REGION           a firewall drops the packets to its port 25; "open" ends that
+//	cut REGION             its packets to the tenant vanish; "reconnect" ends that
 //	apply                  the file changes, so that all hosts reload
 //	maintenance REGION 9m  somebody enters a window for all mail at that host, from now on; or a "silence"
 //	plan REGION 50         likewise so many windows in the weeks to come
@@ -58,10 +59,14 @@ var allServices = []string{Inbound, Outbound, Internal}
 type dayTale struct {
 	*bubble
 	truth
+	mayHaveRefused bool // a provider has had another fault than holding mail
+	hasDrained     bool // a provider has not delivered its queue at once
+
 	applies int
 	started time.Time // when a host last started or reloaded
 
 	backlogsRead time.Time // when the texts about missing mail were last read
+	adviceRead   time.Time // when the advice to users and providers was last read
 	reservesRead time.Time // when status was last read for empty reserves
 
 	accepted []api.Remark // the windows that commands have entered, and that nobody has ended
@@ -113,6 +118,7 @@ func (d *dayTale) do(line string) {
 			d.drain(f[0], f[2])
 		default:
 			d.beginOutage(f[0], d.breakProvider(f[0], f[1], f[2]))
+			d.mayHaveRefused = d.mayHaveRefused || f[1] != "holds"
 		}
 	case "relay":
 		d.pauseRelay(f[1] == "paused")
@@ -136,6 +142,12 @@ func (d *dayTale) do(line string) {
 	case "open":
 		d.SetPortClosed(d.Hosts[f[1]].Name, false)
 		d.endOwnFault(portIsClosed, f[1])
+	case "cut":
+		d.cutFromTenant(f[1], true)
+		d.beginOwnFault(serversAreCut, f[1])
+	case "reconnect":
+		d.cutFromTenant(f[1], false)
+		d.endOwnFault(serversAreCut, f[1])
 	case "apply":
 		d.reload()
 	case "maintenance", "silence", "plan", "announce", "resume":
@@ -280,6 +292,7 @@ func (d *dayTale) watch(lasts time.Duration) {
 		d.checkCommandsHold()
 		d.checkFailingLoginsShow()
 		d.checkBacklogTexts()
+		d.checkOneRegionIsNotBelieved()
 	}
 }
 

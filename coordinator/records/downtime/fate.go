@@ -54,7 +54,7 @@ func (c Canary) Fate(delayedAfter time.Duration, w Watch) api.Fate {
 		return api.FateAwaited
 	case w.isLost(c):
 		return api.FateLost
-	case o == probes.Lost, c.isUnaccounted(), c.isAbandoned():
+	case o == probes.Lost, c.MayHaveBounced(), c.isAbandoned():
 		return api.FateMissing
 	case o == probes.Unknown:
 		return api.FateUnknown
@@ -62,8 +62,8 @@ func (c Canary) Fate(delayedAfter time.Duration, w Watch) api.Fate {
 	return api.FateFailed
 }
 
-// isUnaccounted reports whether a relay's canary has not arrived, and may have bounced without our knowing.
-func (r Result) isUnaccounted() bool {
+// MayHaveBounced reports whether a relay's canary has not arrived, and may have bounced without our knowing.
+func (r Result) MayHaveBounced() bool {
 	return probes.Canary{Outcome: r.Outcome, Stage: r.Stage}.IsUnaccounted()
 }
 

@@ -49,7 +49,7 @@ func (m *mail) findShares(down periods) (degraded, losing periods) {
 
 // isLost reports whether a canary was refused, or has not arrived by its deadline.
 func (c canary) isLost() bool {
-	mayHaveArrived := c.Outcome.Open() || c.Outcome == probes.Unknown && !c.isUnaccounted()
+	mayHaveArrived := c.Outcome.Open() || c.Outcome == probes.Unknown && !c.MayHaveBounced()
 	return c.HasFailed && !c.Outcome.HasArrived() && !mayHaveArrived
 }
 
