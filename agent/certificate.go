@@ -31,7 +31,9 @@ const renewalWait = 4 * time.Hour
 
 // update returns what is known after one more connection to the server. seen is the certificate of that connection,
 // whose NotAfter is zero unless it expires soon. A result without NotAfter means that none does.
-func (known expiringCertificate) update(now time.Time, seen expiringCertificate, wait time.Duration) expiringCertificate {
+func (known expiringCertificate) update(
+	now time.Time, seen expiringCertificate, wait time.Duration,
+) expiringCertificate {
 	isExpiring := !seen.NotAfter.IsZero()
 	switch {
 	case known.NotAfter.IsZero() && !isExpiring:

@@ -51,8 +51,8 @@ func (rs *Records) Report(id, domain string) (api.Report, error) {
 	return r, err
 }
 
-// incidentOfDomain counts an incident's mail anew, and returns one domain's part of it, and the whole. For the domain ""
-// the two are the same.
+// incidentOfDomain counts an incident's mail anew, and returns one domain's part of it, and the whole. For the domain
+// "" the two are the same.
 func (rs *Records) incidentOfDomain(id, domain string) (part, whole api.Incident, err error) {
 	rs.Refresh()
 	whole, err = rs.countedIncident(id)

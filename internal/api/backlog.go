@@ -12,8 +12,8 @@ import (
 // of the pages.
 const BacklogFollowedFor = roster.Day
 
-// Backlog counts the test messages that were accepted while mail was in trouble. It leaves out those that are known to have
-// bounced, or were set aside. A queue that is still being worked off looks just like one that was thrown away.
+// Backlog counts the test messages that were accepted while mail was in trouble. It leaves out those that are known to
+// have bounced, or were set aside. A queue that is still being worked off looks just like one that was thrown away.
 type Backlog struct {
 	From  time.Time `json:"from,omitzero"` // when the trouble began; they were sent between From and Until
 	Until time.Time `json:"until,omitzero"`

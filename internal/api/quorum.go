@@ -7,15 +7,15 @@ import (
 	"mailquorum/internal/roster"
 )
 
-// One region's trouble says nothing about the provider's mail: the region may be unable to connect, or its host may have
-// died with test messages under way. So users and providers hear only what a quorum of regions saw (promise 8).
+// One region's trouble says nothing about the provider's mail: the region may be unable to connect, or its host may
+// have died with test messages under way. So users and providers hear only what a quorum of regions saw (promise 8).
 
 // absentFates are the fates of a test message that was accepted, and has not arrived.
 var absentFates = []Fate{FateAwaited, FateMissing, FateLost}
 
 // UnconfirmedFates returns the fates that fewer than a quorum of regions saw in an outage or delay. Refusals are one
-// kind, and messages that are pending, missing or lost are together the other. It needs the whole incident, with Votes and
-// MailByRegion, and returns nil for one domain's part of it.
+// kind, and messages that are pending, missing or lost are together the other. It needs the whole incident, with Votes
+// and MailByRegion, and returns nil for one domain's part of it.
 func (in Incident) UnconfirmedFates() (fates []Fate) {
 	if in.listMinority(func(m Mail) int { return m.Failed }) != nil {
 		fates = append(fates, FateFailed)
@@ -26,8 +26,8 @@ func (in Incident) UnconfirmedFates() (fates []Fate) {
 	return fates
 }
 
-// MinorityMissingMail returns, sorted, the regions whose test messages have not arrived or are lost, if those regions are
-// fewer than a quorum. Otherwise it returns nil.
+// MinorityMissingMail returns, sorted, the regions whose test messages have not arrived or are lost, if those regions
+// are fewer than a quorum. Otherwise it returns nil.
 func (in Incident) MinorityMissingMail() []string {
 	return in.listMinority(func(m Mail) int { return m.NotArrived() + m.Lost })
 }

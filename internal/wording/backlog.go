@@ -179,8 +179,8 @@ func between(from, until, now time.Time) string {
 }
 
 // DescribeBacklog tells an administrator which of an incident's mail may still be waiting, how much of it has arrived,
-// and whether only a few regions miss it. It returns "" unless the incident has a backlog. Its times are in the location
-// of now.
+// and whether only a few regions miss it. It returns "" unless the incident has a backlog. Its times are in the
+// location of now.
 func DescribeBacklog(in api.Incident, now time.Time) string {
 	if !in.HasBacklog() {
 		return ""
@@ -234,7 +234,8 @@ func BacklogTicketOver(in api.Incident, now time.Time) Notification {
 			[]string{subject + ": the incident was marked as a false alarm."}, all)
 	case !b.IsOver():
 		when := onlyIf(now.Sub(in.Closed) >= api.BacklogFollowedFor, " after a day")
-		action, resend := "Open a support case.", "Tell your users to send urgent messages again. Those may then arrive twice."
+		action := "Open a support case."
+		resend := "Tell your users to send urgent messages again. Those may then arrive twice."
 		if in.MinorityMissingMail() != nil {
 			action, resend = checkMinority(in), ""
 		}
