@@ -96,6 +96,8 @@ func newIncidentsNote() *cobra.Command {
 					"tell your users in a second command, with --public")
 			case confirmed != "":
 				return s.sendConfirmation(cmd, r, confirmed)
+			case len(args) < 2 && corrects != "":
+				return usageErrorf(`the text is missing: write it after the incident's ID, or "" to withdraw the update`)
 			case len(args) < 2:
 				return usageErrorf("the text is missing: write it after the incident's ID")
 			case isPublic:
@@ -103,6 +105,9 @@ func newIncidentsNote() *cobra.Command {
 			}
 
 			return s.sendRemark(cmd, r, func(r api.Remark) string {
+				if isPublic && r.Text == "" {
+					return r.Incident + ": the update is withdrawn"
+				}
 				if isPublic {
 					return r.Incident + ": published. To correct it, add --corrects " + cmp.Or(r.Of, r.ID)
 				}

@@ -1,6 +1,9 @@
 package cmd
 
 import (
+	"io"
+	"net/http"
+	"net/http/httptest"
 	"os/exec"
 	"strings"
 	"testing"
@@ -15,5 +18,19 @@ func TestAuthorWithoutEnvironment(t *testing.T) {
 	t.Setenv("USER", "")
 	if got := user(); got != strings.TrimSpace(string(want)) {
 		t.Errorf("%q, want %s", got, want)
+	}
+}
+
+func TestWithdrawingAnUpdate(t *testing.T) {
+	echo := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { io.Copy(w, r.Body) }))
+	defer echo.Close()
+	t.Setenv("MAILQUORUM_TOKEN", "0123456789abcdef0123456789abcdef")
+	line := strings.Fields("incidents note delivery/acme/1 --public --corrects a1 --url " + echo.URL)
+
+	for want, args := range map[string][]string{`"" to withdraw the update`: line, "the update is withdrawn": append(line, "")} {
+		var out buffer
+		if run(t.Context(), args, &out, &out); !strings.Contains(out.String(), want) {
+			t.Errorf("%q prints %q, want %q", args, &out, want)
+		}
 	}
 }
