@@ -8,15 +8,15 @@ import (
 	"testing"
 	"time"
 
-	"mailquorum/cmd"
 	"mailquorum/internal/api"
 	"mailquorum/internal/decision/vote"
 )
 
-// The last release, and its commit.
+// The last release, and its commit. Between releases the source has the same version, so its package gets another.
 const (
-	lastVersion = "0.5.0"
-	lastRelease = "7249827c8d7f210def28fd245e0237d9fe08be0a"
+	lastVersion = "0.6.0"
+	lastRelease = "45d0829d956db9a37290bfb5df0fb4b5fc48cd36"
+	nextVersion = lastVersion + "+next"
 )
 
 // TestUpgradeFromTheLastRelease upgrades three hosts, one at a time, from the real package of the last release, under
@@ -28,7 +28,7 @@ func TestUpgradeFromTheLastRelease(t *testing.T) {
 	mustRun(t, exec.Command("git", "clone", "--quiet", "../..", source))
 	mustRun(t, exec.Command("git", "-C", source, "checkout", "--quiet", lastRelease))
 	old := buildPackageFrom(t, source, lastVersion, "deb")
-	current := buildPackage(t, cmd.Version(), "deb")
+	current := buildPackage(t, nextVersion, "deb")
 
 	for name, order := range map[string]upgradeOrder{
 		"during an alert":           {during: []int{0, 1, 2}},
@@ -60,7 +60,7 @@ func (n *newcomer) playUpgrade(deb string, order upgradeOrder) {
 	n.first.show("mailquorum incidents note " + firstOutage + " written during the upgrade")
 	n.upgrade(deb, order.during, vote.Down)
 
-	time.Sleep(11 * time.Minute) // a stop of ten minutes would wake somebody who had not been woken for it
+	time.Sleep(11 * time.Minute) // 0.6.0 wakes somebody for a stop of ten minutes, unless it knows of the first alert
 	if now := awaitOneAlert(n.T, n.realAlerts, open); now.Key != alert.Key {
 		n.Errorf("the open alert has the key %s after the upgrade, want %s", now.Key, alert.Key)
 	}
@@ -90,7 +90,7 @@ func (n *newcomer) upgrade(deb string, hosts []int, opinion vote.Opinion) {
 		h := n.hosts[i]
 		h.upload("new.deb", getFile(n.T, deb))
 		h.show("dpkg -i new.deb && mailquorum version")
-		n.awaitStatus(h.name, "runs the new version", func(s api.Status) bool { return s.Version == cmd.Version() })
+		n.awaitStatus(h.name, "runs the new version", func(s api.Status) bool { return s.Version == nextVersion })
 
 		time.Sleep(2 * time.Minute) // the two versions run side by side, and the reports from before grow stale
 		n.awaitVotes(n.hosts, opinion)
