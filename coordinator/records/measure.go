@@ -22,6 +22,7 @@ type Meter struct {
 
 	isStarted bool
 	digests   map[int64]int64 // see history.History.ReadDigests
+	firstDay  int64           // the start of the oldest of those days
 	bases     map[int64]int64 // by the start of a day; 0 while that may still change
 }
 
@@ -42,6 +43,10 @@ func (m *Meter) start() (err error) {
 	}
 
 	m.digests, err = m.History.ReadDigests(time.UnixMilli(0), m.Now)
+	m.firstDay = m.Now.UnixMilli()
+	for day := range m.digests {
+		m.firstDay = min(m.firstDay, day)
+	}
 	m.isStarted = err == nil
 	return err
 }
@@ -60,6 +65,9 @@ func (m *Meter) Measure(service string, from, to time.Time) (spans []downtime.Sp
 	var measured []history.MeasuredDay
 	for start := first; start.Before(to) && start.Before(m.Now); start = start.Add(roster.Day) {
 		day, hasSummary := saved[start.UnixMilli()]
+		if !hasSummary && m.isBeforeHistory(start) {
+			day = []downtime.Span{{From: start.UTC(), To: start.Add(roster.Day).UTC(), State: downtime.Unknown}}
+		}
 		if day == nil {
 			if day, err = m.MeasureDay(service, start); err != nil {
 				return nil, err
@@ -77,6 +85,16 @@ func (m *Meter) Measure(service string, from, to time.Time) (spans []downtime.Sp
 		}
 	}
 	return downtime.Clip(spans, from, to), nil
+}
+
+// isBeforeHistory reports whether a day is so long before the history's first that no canary can tell anything about
+// it. Such a day has no summary in which to save its spans, so each report would measure it again.
+func (m *Meter) isBeforeHistory(start time.Time) bool {
+	if start.UnixMilli() >= m.firstDay {
+		return false
+	}
+	_, margin := m.Terms.DescribeDay(start)
+	return start.Add(roster.Day+margin).UnixMilli() <= m.firstDay
 }
 
 // basisOf returns a checksum of all that a day's spans depend on, or 0 if some of the days around it are not over.

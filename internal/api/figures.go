@@ -34,6 +34,13 @@ func (s Span) IsContinuedBy(next Span) bool {
 		s.IsUnreadable == next.IsUnreadable
 }
 
+// Extend adds a span that continues this one.
+func (s *Span) Extend(next Span) {
+	s.To = next.To
+	s.Minutes += next.Minutes
+	s.Down += next.Down
+}
+
 // Figures are the only figures that any page, report or command gives for one domain and direction of an incident.
 // Durations are whole minutes.
 type Figures struct {

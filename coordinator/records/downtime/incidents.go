@@ -168,29 +168,17 @@ func withSuspects(s Span, suspicion api.Suspicion, path *roster.Path) Span {
 // SpansOf returns the times in an incident in which a service's mail was down, degraded or unknown, as reports show
 // them. spans must have passed through Assign. A time that lasts until now has no end.
 func SpansOf(in api.Incident, service string, spans []Span, now time.Time) (shown []api.Span) {
-	states := map[State]api.State{Unknown: api.Unknown, Degraded: api.Degraded, Losing: api.Degraded, Down: api.Down}
-
 	for _, s := range spans {
 		if s.Incident != in.ID || s.State == Up {
 			continue
 		}
 
-		next := api.Span{
-			Service:      service,
-			From:         s.From,
-			State:        states[s.State],
-			IsInferred:   s.IsInferred,
-			IsUnreadable: s.IsUnreadable,
-		}
-		if n := len(shown); n == 0 || !shown[n-1].IsContinuedBy(next) {
+		next := s.ForReport()
+		next.Service = service
+		if n := len(shown); n > 0 && shown[n-1].IsContinuedBy(next) {
+			shown[n-1].Extend(next)
+		} else {
 			shown = append(shown, next)
-		}
-
-		last := &shown[len(shown)-1]
-		last.To = s.To
-		last.Minutes += s.Minutes()
-		if s.State >= Losing {
-			last.Down += s.Minutes()
 		}
 	}
 
@@ -200,8 +188,28 @@ func SpansOf(in api.Incident, service string, spans []Span, now time.Time) (show
 	return shown
 }
 
-// Days adds up spans by days, for the status page. They must have passed through Assign, and the first must begin at a
-// midnight, UTC. The time before the first measurement is not counted as unknown.
+var reportedStates = map[State]api.State{
+	Unknown: api.Unknown, Up: api.Up, Degraded: api.Degraded, Losing: api.Degraded, Down: api.Down,
+}
+
+// ForReport returns the span as pages and reports show it, without its service.
+func (s Span) ForReport() api.Span {
+	shown := api.Span{
+		From:         s.From,
+		To:           s.To,
+		State:        reportedStates[s.State],
+		Minutes:      s.Minutes(),
+		IsInferred:   s.IsInferred,
+		IsUnreadable: s.IsUnreadable,
+	}
+	if s.State >= Losing {
+		shown.Down = shown.Minutes
+	}
+	return shown
+}
+
+// Days adds up spans by days, from midnight UTC, for the status page. They must have passed through Assign. The time
+// before the first measurement is not counted as unknown.
 func Days(spans []Span) (days []api.Day) {
 	const length = 24 * time.Hour
 	for i, whole := range spans {
@@ -215,6 +223,15 @@ func Days(spans []Span) (days []api.Day) {
 		}
 	}
 	return days
+}
+
+// UptimeOf adds up spans as Days does, but counts all unknown time.
+func UptimeOf(spans []Span) api.Uptime {
+	var all api.Day
+	for _, s := range spans {
+		addToDay(&all, s)
+	}
+	return api.UptimeOf([]api.Day{all})
 }
 
 func addToDay(d *api.Day, s Span) {

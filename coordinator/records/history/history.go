@@ -307,7 +307,11 @@ func (r *row) isIntact() bool {
 func (r *row) hasSameID(other row) bool { return bytes.Equal(r.ID, other.ID) }
 
 func (r *row) toDowntime() downtime.Canary {
+	var id probes.ID
+	copy(id[:], r.ID) // that of a damaged row may be too short
+
 	return downtime.Canary{
+		ID:      id,
 		Region:  r.Region,
 		Route:   r.Route,
 		Mailbox: r.Mailbox,

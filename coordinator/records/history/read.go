@@ -13,11 +13,11 @@ import (
 	"mailquorum/probes"
 )
 
-// Row is a canary with the agent that sent it. An old canary that was delivered in time has
-// only its identity, outcome and times.
+// Row is a canary with the agent that sent it.
 type Row struct {
 	probes.Canary
 	Node, Region string
+	IsThinned    bool // it has only its identity, outcome and times, as an old canary that was delivered in time does
 }
 
 // FindCanary returns a canary as its agent signed it, if the history still has these details.
@@ -95,7 +95,7 @@ func (h *History) readRows(clause, service string, from, to time.Time, f func(Ro
 				IsScan:    r.Scan == 1,
 			}
 		}
-		f(Row{c, r.Node, r.Region})
+		f(Row{Canary: c, Node: r.Node, Region: r.Region, IsThinned: err != nil})
 	})
 	return damaged, err
 }
@@ -108,6 +108,59 @@ func (h *History) ReadOutcomes(service string, from, to time.Time, f func(downti
 			f(r.toDowntime())
 		}
 	})
+}
+
+// ReadWithScans is ReadOutcomes, but also passes the records of the times in which a mailbox was not read or a region
+// did not run. These may begin up to a day before from.
+func (h *History) ReadWithScans(service string, from, to time.Time, f func(downtime.Canary)) error {
+	return h.readOutcomes(`(look = 1 OR sent >= $4) AND `+inPeriod,
+		[]any{service, from.UnixMilli() - day, to.UnixMilli(), from.UnixMilli()}, f)
+}
+
+// ReadNewest calls f with the last n canaries of a service that were sent before a time, newest first.
+func (h *History) ReadNewest(service string, before time.Time, n int, f func(downtime.Canary)) error {
+	const newest = `service = $1 AND sent < $2 AND look = 0 ORDER BY sent DESC LIMIT $3`
+	return h.readOutcomes(newest, []any{service, before.UnixMilli(), n}, f)
+}
+
+// ReadNeighbours returns the canaries that the region of c has sent for a service just before and just after it. Each
+// is zero if there is none.
+func (h *History) ReadNeighbours(service string, c downtime.Canary) (earlier, later downtime.Canary, err error) {
+	const (
+		inLane = `service = $1 AND region = $2 AND look = 0 AND `
+		before = `sent <= $3 AND (sent < $3 OR id < $4) ORDER BY sent DESC, id DESC LIMIT 1`
+		after  = `sent >= $3 AND (sent > $3 OR id > $4) ORDER BY sent, id LIMIT 1`
+	)
+	args := []any{service, c.Region, c.Sent.UnixMilli(), c.ID[:]}
+	err = errors.Join(
+		h.readOutcomes(inLane+before, args, func(found downtime.Canary) { earlier = found }),
+		h.readOutcomes(inLane+after, args, func(found downtime.Canary) { later = found }),
+	)
+	return earlier, later, err
+}
+
+// readOutcomes calls f with the rows that an SQL clause selects, without their details.
+func (h *History) readOutcomes(clause string, args []any, f func(downtime.Canary)) error {
+	var r row
+	query := `SELECT ` + rowColumns + ` FROM canary WHERE ` + clause
+	return forEachRow(h.DB(), query, args, r.columns(), func() { f(r.toDowntime()) })
+}
+
+// ReadFirstSent returns when a service's first canary was sent, or the zero time if it has none. If that canary has
+// been deleted, it returns the start of its day.
+func (h *History) ReadFirstSent(service string) (first time.Time, err error) {
+	const query = `SELECT (SELECT min(sent) FROM canary WHERE service = $1),
+		(SELECT min(start) FROM summary WHERE service = $1)`
+	var sent, start sql.NullInt64
+	err = forEachRow(h.DB(), query, []any{service}, []any{&sent, &start}, func() {
+		switch {
+		case sent.Valid && sent.Int64 < start.Int64+day:
+			first = time.UnixMilli(sent.Int64).UTC()
+		case start.Valid:
+			first = time.UnixMilli(start.Int64).UTC()
+		}
+	})
+	return first, err
 }
 
 const (

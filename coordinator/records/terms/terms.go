@@ -45,6 +45,12 @@ func (t Terms) IntervalOf(service string) time.Duration {
 	return cmp.Or(s.Interval, t.roster.rest.IntervalOf())
 }
 
+// PathOf returns the path of a service, or nil for a single route and for a service that these terms lack.
+func (t Terms) PathOf(service string) *roster.Path {
+	s, _ := t.roster.findService(service)
+	return s.Path
+}
+
 // listWindows returns the windows, with each occurrence of a weekly one up to until. Those begin with the
 // terms: adding a weekly window must not excuse the past.
 func (t Terms) listWindows(until time.Time) (all []Window) {

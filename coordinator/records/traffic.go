@@ -1,0 +1,194 @@
+package records
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"time"
+
+	"mailquorum/coordinator/records/downtime"
+	"mailquorum/coordinator/records/history"
+	"mailquorum/coordinator/records/traffic"
+	"mailquorum/internal/api"
+	"mailquorum/internal/decision/blame"
+	"mailquorum/internal/instant"
+	"mailquorum/internal/roster"
+	"mailquorum/probes"
+)
+
+// This file reads the test messages that the status page draws. Its methods need a history, block on it, and return its
+// errors.
+
+const (
+	minDrawn  = 2 * time.Minute  // the shortest time that the lanes of a new monitor show
+	minMargin = 10 * time.Minute // what the lanes of an incident show at least, before and after it
+)
+
+// ReadTraffic returns the test messages and the figures of some services of the present configuration. If the monitor
+// began to test them within the range, the result begins then.
+func (rs *Records) ReadTraffic(services []string, r api.Range) (api.Traffic, error) {
+	first := r.To
+	for _, name := range services {
+		began, err := rs.History.ReadFirstSent(name)
+		if err != nil {
+			return api.Traffic{}, err
+		}
+		first = instant.Min(first, cmp.Or(began, first))
+	}
+
+	t := api.Traffic{Range: r, IsEarliest: !first.Before(r.From), Directions: map[string]api.DirectionTraffic{}}
+	if t.IsEarliest {
+		lead := r.To.Sub(first) / 100 // leaves room for the first bar
+		t.From = instant.Max(r.From, instant.Min(first.Add(-lead), r.To.Add(-minDrawn)))
+	}
+
+	meter := rs.NewMeter(time.Now())
+	t.IsPruned = t.From.Before(meter.Now.Add(-max(rs.Keep, history.ResolvedAfter))) && first.Before(r.To)
+	incidents, err := rs.IncidentsBetween(t.From.Add(-downtime.Lead), t.To.Add(downtime.Lead))
+	if err != nil {
+		return api.Traffic{}, err
+	}
+
+	for _, name := range services {
+		// This comes first, because it brings the summaries up to date.
+		spans, err := meter.Measure(name, t.From.Add(-downtime.Lead), t.To.Add(downtime.Lead))
+		if err != nil {
+			return api.Traffic{}, err
+		}
+		s, err := rs.readService(name, t.Range, incidents)
+		if err != nil {
+			return api.Traffic{}, err
+		}
+
+		service, _ := rs.Node.Roster.Service(name)
+		spans = downtime.Clip(downtime.Assign(spans, service, incidents), t.From, t.To)
+		if t.IsEarliest && len(spans) > 0 && spans[0].State == downtime.Unknown {
+			spans = spans[1:] // the time before the first measurement is not a gap in the monitoring
+		}
+		t.Directions[name] = s.Summarize(t.Range, spans, rs.Node.Roster.IntervalOf(name))
+	}
+	return t, nil
+}
+
+func (rs *Records) readService(name string, r api.Range, incidents []api.Incident) (s traffic.Service, err error) {
+	s = traffic.Service{Name: name, Watch: downtime.Watch{Now: time.Now()}, Incidents: incidentsOf(name, incidents)}
+	if s.Watch.Lanes, err = rs.ReadLanes(name, r.From, r.To.Add(roster.TrackedFor)); err != nil {
+		return s, err
+	}
+
+	err = rs.History.ReadWithScans(name, r.From, r.To, func(c downtime.Canary) { s.Canaries = append(s.Canaries, c) })
+	return s, err
+}
+
+func incidentsOf(service string, all []api.Incident) (own []api.Incident) {
+	for i := range all {
+		if slices.Contains(all[i].Services, service) {
+			own = append(own, all[i])
+		}
+	}
+	return own
+}
+
+// ReadIncidentTraffic returns the lanes of an incident's services by their direction, from a little before its onset
+// until a little after its close. Of a very large incident it reads only the beginning, as a report does.
+func (rs *Records) ReadIncidentTraffic(in api.Incident) (api.Traffic, error) {
+	now := time.Now()
+	t := api.Traffic{IsCut: in.Mail.Sent > MaxDetailed, Directions: map[string]api.DirectionTraffic{}}
+	end := cmp.Or(in.Closed, now)
+	if t.IsCut {
+		end = detailedUntil(in)
+	}
+	margin := max(minMargin, end.Sub(in.Onset)/8)
+	t.From, t.To = in.Onset.Add(-margin), instant.Min(end.Add(margin), now)
+
+	byDirection := map[roster.Direction][]traffic.Service{}
+	for _, name := range in.Services {
+		s, err := rs.readService(name, t.Range, []api.Incident{in})
+		if err != nil {
+			return api.Traffic{}, err
+		}
+		_, direction := in.DomainOfService(name)
+		byDirection[direction] = append(byDirection[direction], s)
+	}
+
+	for direction, services := range byDirection {
+		t.Directions[string(direction)] = traffic.DrawLanes(t.Range, services...)
+	}
+	return t, nil
+}
+
+// ReadNewest returns the newest n test messages of each domain, oldest first, by api.Service.Domain. It calls none of
+// them lost, because it does not read the week that followed each.
+func (rs *Records) ReadNewest(n int) (map[string][]api.Canary, error) {
+	now := time.Now()
+	incidents := rs.Incidents()
+	newest := map[string][]api.Canary{}
+
+	for _, service := range rs.Node.Roster.Services {
+		s := traffic.Service{Name: service.Name, Incidents: incidentsOf(service.Name, incidents)}
+		domain := api.Service{Name: service.Name, Path: service.Path}.Domain()
+		list := newest[domain]
+		err := rs.History.ReadNewest(s.Name, now, n, func(c downtime.Canary) { list = append(list, s.Describe(c)) })
+		if err != nil {
+			return nil, err
+		}
+
+		slices.SortStableFunc(list, func(a, b api.Canary) int { return a.Sent.Compare(b.Sent) })
+		newest[domain] = list[max(0, len(list)-n):]
+	}
+	return newest, nil
+}
+
+// ReadMessage returns the test message of a service that has an ID, and was sent within the second in which sent lies.
+// The service may have been removed since. It returns api.ErrNotFound if the history has no such message.
+func (rs *Records) ReadMessage(service string, sent time.Time, id probes.ID) (api.Message, error) {
+	var row history.Row
+	second := sent.Truncate(time.Second)
+	_, err := rs.History.ReadCanaries(service, second, second.Add(time.Second), func(r history.Row) {
+		if r.ID == id {
+			row = r
+		}
+	})
+	if err != nil {
+		return api.Message{}, err
+	}
+	if row.Service == "" {
+		return api.Message{}, fmt.Errorf("%w: the history has no such test message. It keeps them for %d days, "+
+			"and those of incidents for longer", api.ErrNotFound, max(rs.Keep, history.ResolvedAfter)/roster.Day)
+	}
+
+	dayBefore := api.Range{From: second.Add(-roster.Day), To: second}
+	incidents, err := rs.IncidentsBetween(dayBefore.From, second.Add(downtime.Lead))
+	if err != nil {
+		return api.Message{}, err
+	}
+	s, err := rs.readService(service, dayBefore, incidents)
+	if err != nil {
+		return api.Message{}, err
+	}
+
+	c := downtime.NewCanary(row.Region, row.Canary)
+	m := api.Message{Canary: s.Describe(c), Details: row.Canary, IsThinned: row.IsThinned, Usual: s.Usual()}
+	for _, in := range s.Incidents {
+		if c.IsInTrouble(service, []api.Incident{in}) {
+			m.Incident = in.ID
+		}
+	}
+	m.Path = rs.Terms().At(c.Sent).PathOf(service)
+	m.Owners = findOwners(m.Path, row.Canary)
+
+	earlier, later, err := rs.History.ReadNeighbours(service, c)
+	m.Earlier, m.Later = s.Describe(earlier), s.Describe(later)
+	return m, err
+}
+
+// findOwners returns the provider that runs the server of each of a canary's hops, or the zero value.
+func findOwners(path *roster.Path, c probes.Canary) []roster.Provider {
+	providers := make([]roster.Provider, len(c.Hops))
+	for i, owner := range blame.FindOwners(path, c.Route, c.Hops) {
+		if owner.Provider != blame.Nobody {
+			providers[i] = path.Providers[owner.Provider]
+		}
+	}
+	return providers
+}

@@ -1,0 +1,191 @@
+package traffic
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/google/go-cmp/cmp"
+	"pgregory.net/rapid"
+
+	"mailquorum/coordinator/records/downtime"
+	"mailquorum/internal/api"
+	"mailquorum/internal/decision/excuse"
+	"mailquorum/probes"
+)
+
+var start = time.Date(2026, 12, 14, 0, 0, 0, 0, time.UTC)
+
+func at(minute int) time.Time { return start.Add(time.Duration(minute) * time.Minute) }
+
+func minutes(from, to int) api.Range { return api.Range{From: at(from), To: at(to)} }
+
+// Results of a test message.
+var (
+	onTime   = downtime.Result{Outcome: probes.Delivered}
+	late     = downtime.Result{Outcome: probes.Delivered, HasFailed: true}
+	refused  = downtime.Result{Outcome: probes.Failed, HasFailed: true}
+	overdue  = downtime.Result{Outcome: probes.InFlight, HasFailed: true}
+	underWay = downtime.Result{Outcome: probes.InFlight}
+	cutOff   = downtime.Result{Outcome: probes.Failed, SetAside: excuse.Network}
+	followUp = downtime.Result{Outcome: probes.Failed, HasFailed: true, Confirm: true}
+)
+
+func sent(minute int, r downtime.Result, seconds time.Duration) downtime.Canary {
+	return downtime.Canary{ID: probes.NewID(), Region: "eu", Sent: at(minute), Result: r, Latency: seconds * time.Second}
+}
+
+func serviceOf(canaries ...downtime.Canary) Service {
+	return Service{Name: "mail", Canaries: canaries, Watch: downtime.Watch{Lanes: downtime.Summarize(canaries)}}
+}
+
+func TestFiguresLeaveOutFollowUpsAndMessagesUnderWay(t *testing.T) {
+	s := serviceOf(sent(0, onTime, 2), sent(2, onTime, 4), sent(4, late, 90), sent(5, followUp, 0), sent(6, refused, 0),
+		sent(8, cutOff, 0), sent(10, overdue, 0), sent(12, underWay, 0))
+	spans := []downtime.Span{
+		{From: at(0), To: at(4), State: downtime.Up},
+		{From: at(4), To: at(5), State: downtime.Degraded},
+		{From: at(5), To: at(6), State: downtime.Losing},
+		{From: at(6), To: at(10), State: downtime.Down, Incident: "outage"},
+		{From: at(10), To: at(13), State: downtime.Unknown},
+	}
+
+	got := s.Summarize(minutes(0, 13), spans, 2*time.Minute)
+	got.Lanes, got.Samples = nil, nil
+	want := api.DirectionTraffic{
+		Spans: []api.IncidentSpan{
+			{Span: api.Span{From: at(4), To: at(6), State: api.Degraded, Minutes: 2, Down: 1}},
+			{Span: api.Span{From: at(6), To: at(10), State: api.Down, Minutes: 4, Down: 4}, Incident: "outage"},
+			{Span: api.Span{From: at(10), To: at(13), State: api.Unknown, Minutes: 3}},
+		},
+		Uptime:      api.Uptime{Watched: 10 * time.Minute, Down: 5 * time.Minute, Unknown: 3 * time.Minute},
+		Mail:        api.Mail{Sent: 5, OnTime: 2, Delayed: 1, Failed: 1, Awaited: 1, SetAside: 1, Longest: 90 * time.Second},
+		Median:      4 * time.Second,
+		P95:         90 * time.Second,
+		LastArrival: at(4).Add(90 * time.Second),
+	}
+	if diff := cmp.Diff(want, got); diff != "" {
+		t.Errorf("Summarize (-want +got):\n%s", diff)
+	}
+}
+
+func TestPercentilesAreByNearestRank(t *testing.T) {
+	var values []time.Duration
+	for i := range 20 {
+		values = append(values, time.Duration(i+1))
+	}
+	got := []time.Duration{percentile(values, 50), percentile(values, 95), percentile(values[:19], 95), percentile(nil, 50)}
+	if want := []time.Duration{10, 19, 19, 0}; !slices.Equal(got, want) {
+		t.Errorf("the median and 95th percentile of 1 to 20, the latter of 1 to 19, and of nothing = %d, want %d", got, want)
+	}
+}
+
+func TestAMessageOfAnIncidentIsLateIfTheIncidentSaysSo(t *testing.T) {
+	in := api.Incident{Onset: at(10)}
+	in.MailUntil = at(20)
+	in.MailByService = map[string]api.Mail{"mail": {DelayedAfter: 12 * time.Second}}
+	s := Service{Name: "mail", Incidents: []api.Incident{in}}
+
+	for minute, want := range map[int]api.Fate{9: api.FateOnTime, 10: api.FateDelayed, 20: api.FateOnTime} {
+		if got := s.Describe(sent(minute, onTime, 20)).Fate; got != want {
+			t.Errorf("a message of minute %d that took 20 s is %q, want %q", minute, got, want)
+		}
+	}
+}
+
+// However many messages there are, each is counted in one bar, and no bar hides a worse message than it shows.
+func TestBarsHideNothing(t *testing.T) {
+	rapid.Check(t, func(t *rapid.T) {
+		length := rapid.SampledFrom([]int{120, 1440, 7 * 1440, 90 * 1440}).Draw(t, "minutes")
+		results := rapid.SampledFrom([]downtime.Result{onTime, onTime, late, refused, overdue, underWay, cutOff, followUp})
+		services := make([]Service, rapid.IntRange(1, 2).Draw(t, "services"))
+		var all []api.Canary
+		for i := range services {
+			n := rapid.SampledFrom([]int{0, 20, maxBars, 3 * maxBars}).Draw(t, "messages")
+			for _, minute := range slices.Sorted(slices.Values(rapid.SliceOfN(rapid.IntRange(0, length-1), n, n).Draw(t, "sent"))) {
+				c := sent(minute, results.Draw(t, "result"), 0)
+				services[i].Canaries = append(services[i].Canaries, c)
+				all = append(all, services[i].Describe(c))
+			}
+		}
+
+		drawn := DrawLanes(minutes(0, length), services...)
+		bars := drawn.Lanes["eu"].Bars
+		if hasSlots := drawn.Slot > 0; hasSlots != (len(all) > maxBars) || len(bars) > maxBars {
+			t.Fatalf("%d messages give %d bars, with slots of %v", len(all), len(bars), drawn.Slot)
+		}
+
+		counted := 0
+		for _, b := range bars {
+			counted += b.Count
+			for _, c := range all {
+				if drawn.Slot > 0 && c.Sent.Truncate(drawn.Slot).Equal(b.Sent.Truncate(drawn.Slot)) && c.IsWorseThan(b.Canary) {
+					t.Fatalf("the bar %+v hides %+v", b, c)
+				}
+			}
+		}
+		if counted != len(all) {
+			t.Fatalf("the bars stand for %d messages, want %d", counted, len(all))
+		}
+	})
+}
+
+func TestTheWorstOfASlot(t *testing.T) {
+	s := serviceOf(sent(0, underWay, 0), sent(0, cutOff, 0), sent(0, onTime, 2), sent(0, onTime, 9), sent(0, late, 60),
+		sent(0, refused, 0), sent(0, overdue, 0))
+	for i := 1; i < len(s.Canaries); i++ {
+		better, worse := s.Describe(s.Canaries[i-1]), s.Describe(s.Canaries[i])
+		if !worse.IsWorseThan(better) || better.IsWorseThan(worse) {
+			t.Errorf("want %+v to be worse than %+v", worse, better)
+		}
+	}
+}
+
+func TestGapsAreOneRegionsOwn(t *testing.T) {
+	off := downtime.Result{IsScan: true, SetAside: excuse.Off}
+	unreadable := downtime.Result{IsScan: true, HasFailed: true}
+	elsewhere := sent(25, onTime, 3)
+	elsewhere.Region = "us"
+	s := serviceOf(sent(-30, off, 35*60), sent(20, cutOff, 0), elsewhere, sent(27, cutOff, 0), sent(34, onTime, 3),
+		sent(41, cutOff, 0), sent(60, unreadable, 600))
+
+	lanes := DrawLanes(minutes(0, 120), s).Lanes
+	want := []api.Gap{
+		{Range: minutes(0, 5), Excuse: excuse.Off},
+		{Range: minutes(20, 27), Excuse: excuse.Network},
+		{Range: minutes(41, 41), Excuse: excuse.Network},
+		{Range: minutes(60, 70)},
+	}
+	if diff := cmp.Diff(want, lanes["eu"].Gaps); diff != "" {
+		t.Errorf("gaps of eu (-want +got):\n%s", diff)
+	}
+	if len(lanes["eu"].Bars) != 4 || lanes["us"].Gaps != nil {
+		t.Errorf("got %+v, want four bars for eu and no gap for us", lanes)
+	}
+}
+
+func TestADelayIsDrawnWhenTheDelayedMessageWasSent(t *testing.T) {
+	canaries := []downtime.Canary{
+		sent(1, onTime, 4), sent(11, late, 500), sent(13, late, 400), // the outage begins late in this step
+		sent(16, overdue, 0), sent(17, followUp, 0),
+		sent(31, onTime, 5), sent(44, underWay, 0),
+		sent(300, onTime, 6), // after a pause
+	}
+	want := []api.Sample{
+		{At: at(13), Latency: 400 * time.Second},
+		{At: at(16)},
+		{At: at(31), Latency: 5 * time.Second},
+		{At: at(31)},
+		{At: at(300), Latency: 6 * time.Second},
+	}
+	if diff := cmp.Diff(want, Samples(canaries, 15*time.Minute, 2*time.Minute)); diff != "" {
+		t.Errorf("samples (-want +got):\n%s", diff)
+	}
+}
+
+func TestALineOfRareMessagesIsUnbroken(t *testing.T) {
+	canaries := []downtime.Canary{sent(0, onTime, 4), sent(240, onTime, 4), sent(480, onTime, 4)}
+	if got := Samples(canaries, 15*time.Minute, 4*time.Hour); len(got) != 3 {
+		t.Errorf("samples of a message every four hours = %v, want three, and no break", got)
+	}
+}
