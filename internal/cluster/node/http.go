@@ -21,10 +21,21 @@ import (
 	"golang.org/x/time/rate"
 )
 
-// StartHTTP serves h on l until stop is called. It limits slow clients and the number of connections.
+// StartHTTP serves h on l until stop is called. It limits slow clients and the number of connections. Other web sites
+// can neither frame nor fetch its answers, unless h replaces the two headers that forbid it.
 func StartHTTP(l net.Listener, h http.Handler, log *slog.Logger) (stop func()) {
 	log.Info("serving HTTP", "address", "http://"+l.Addr().String())
-	return startHTTP(h, log, func(srv *http.Server) error { return srv.Serve(l) })
+	return startHTTP(keepFromOtherSites(h), log, func(srv *http.Server) error { return srv.Serve(l) })
+}
+
+// keepFromOtherSites has browsers refuse h's answers to another site's frames, scripts and images. Whether a URL gives
+// an error would tell that site which domains are monitored (Fetch Standard, "Cross-Origin-Resource-Policy").
+func keepFromOtherSites(h http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		w.Header().Set("Content-Security-Policy", "frame-ancestors 'none'")
+		w.Header().Set("Cross-Origin-Resource-Policy", "same-origin")
+		h.ServeHTTP(w, r)
+	})
 }
 
 func startHTTP(h http.Handler, log *slog.Logger, serve func(*http.Server) error) (stop func()) {

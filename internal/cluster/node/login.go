@@ -56,7 +56,8 @@ func (f LoginFile) StartHTTP(
 		// The toolkit wraps the handler in its check of the password, and the guard must come before that.
 		// The server calls BaseContext once in between, before it accepts a connection.
 		srv.BaseContext = func(net.Listener) context.Context {
-			srv.Handler = &loginHandler{file: f, toolkit: srv.Handler, guard: login.NewGuard(log), serve: serve}
+			checked := &loginHandler{file: f, toolkit: srv.Handler, guard: login.NewGuard(log), serve: serve}
+			srv.Handler = keepFromOtherSites(checked)
 			return context.Background()
 		}
 		return web.Serve(l, srv, &web.FlagConfig{WebConfigFile: new(string(f))}, log)
