@@ -65,6 +65,13 @@ func (c *cache[T]) fill(load func() (T, error)) {
 	c.loading = nil
 }
 
+// last returns the value of the last load, however old it is, or the zero value.
+func (c *cache[T]) last() T {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.value
+}
+
 // expire makes the next get load the value. The old one serves meanwhile.
 func (c *cache[T]) expire() {
 	c.mu.Lock()
@@ -88,4 +95,12 @@ func (s *cacheSet[T]) find(key string, capacity int) *cache[T] {
 		s.byKey[key] = &cache[T]{}
 	}
 	return s.byKey[key]
+}
+
+func (s *cacheSet[T]) expire() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, c := range s.byKey {
+		c.expire()
+	}
 }

@@ -25,7 +25,7 @@ func (c *Coordinator) Days(services []string) map[string][]api.Day {
 		return nil
 	}
 
-	measured, isRead := c.overview.days.get(records.CompareIntervals*c.node.Timing.Upkeep, c.measureDays)
+	measured, isRead := c.overview.days.get(c.maxAgeOfDays(), c.measureDays)
 	switch {
 	case len(services) <= fewServices:
 		return c.addUpDays(measured, services)
@@ -37,6 +37,18 @@ func (c *Coordinator) Days(services []string) map[string][]api.Day {
 		return c.addUpDays(measured, slices.Collect(maps.Keys(measured))), nil
 	})
 	return all
+}
+
+// maxAgeOfDays returns 15 probe intervals. It is shorter for a new monitor, whose first minutes would not show
+// otherwise.
+func (c *Coordinator) maxAgeOfDays() time.Duration {
+	var longest time.Duration
+	for _, spans := range c.overview.days.last() {
+		if i := slices.IndexFunc(spans, func(s downtime.Span) bool { return s.State != downtime.Unknown }); i >= 0 {
+			longest = max(longest, time.Since(spans[i].From))
+		}
+	}
+	return min(max(longest/8, c.node.Timing.Upkeep/4), records.CompareIntervals*c.node.Timing.Upkeep)
 }
 
 // addUpDays gives the services' spans their incidents, and adds them up. What was not measured is unknown.

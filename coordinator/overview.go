@@ -11,6 +11,7 @@ import (
 	"mailquorum/coordinator/records"
 	"mailquorum/coordinator/records/downtime"
 	"mailquorum/coordinator/records/history"
+	"mailquorum/coordinator/records/traffic"
 	"mailquorum/internal/api"
 	"mailquorum/internal/decision/vote"
 	"mailquorum/internal/instant"
@@ -18,11 +19,10 @@ import (
 	"mailquorum/probes"
 )
 
-const samplesPerDay = 96
-
 // Capacities of the overviewCaches.
 const (
 	cachedIncidents = 16
+	cachedTraffic   = 64 // each may take a third of a megabyte
 	cachedViews     = 256
 )
 
@@ -34,8 +34,18 @@ type overviewCaches struct {
 	days    cache[map[string][]downtime.Span]
 	mail    cacheSet[api.Report] // by incident
 
-	allDays   cache[map[string][]api.Day]
-	latencies cacheSet[[]api.Sample] // by service and number of days
+	allDays cache[map[string][]api.Day]
+
+	traffic  cacheSet[api.Traffic]             // by services and time, or by incident
+	newest   cacheSet[map[string][]api.Canary] // by their number
+	messages cacheSet[foundMessage]
+	turn     chan struct{} // capacity 1: full while one of these three is being read
+}
+
+// expireFigures has the uptimes measured again for the next viewer.
+func (o *overviewCaches) expireFigures() {
+	o.days.expire()
+	o.traffic.expire()
 }
 
 // dayOfMail summarizes the last day of a service.
@@ -183,64 +193,51 @@ func noteArrival(f *api.Flow, sent, arrived time.Time, latency time.Duration) {
 
 func (c *Coordinator) readLastDay(service string, now time.Time) (dayOfMail, error) {
 	incidents := incidentsSince(c.Incidents(), now.Add(-day))
-	byRegion := map[string][]downtime.Canary{}
+	out := dayOfMail{flows: map[string]api.Flow{}}
+	var all, arrived []downtime.Canary
 	calm := map[string][]downtime.Canary{}
+
 	err := c.cfg.History.ReadOutcomes(service, now.Add(-day), now, func(x downtime.Canary) {
 		if x.Confirm || x.SetAside != "" {
 			return
 		}
+		all = append(all, x)
 		if x.Outcome.HasArrived() {
-			byRegion[""] = append(byRegion[""], x)
-			byRegion[x.Region] = append(byRegion[x.Region], x)
+			arrived = append(arrived, x)
 		}
 		if !x.IsInTrouble(service, incidents) {
 			calm[""] = append(calm[""], x)
 			calm[x.Region] = append(calm[x.Region], x)
 		}
 	})
+	if len(arrived) == 0 {
+		return out, err
+	}
 
-	out := dayOfMail{flows: map[string]api.Flow{}}
-	showsUsual := downtime.ShowsUsual(calm[""])
-	for region, arrived := range byRegion {
-		// A young monitor gets finer steps, so that it has a chart too.
-		interval := c.node.Roster.TurnOf(service)
-		if region == "" {
-			interval = c.node.Roster.IntervalOf(service)
+	for _, x := range arrived {
+		for _, region := range []string{"", x.Region} {
+			flow := out.flows[region]
+			noteArrival(&flow, x.Sent, x.Sent.Add(x.Latency), x.Latency)
+			out.flows[region] = flow
 		}
-		step := max(2*interval, (now.Sub(byRegion[""][0].Sent) / samplesPerDay).Round(interval))
-		flow := summarizeArrivals(arrived, step)
+	}
+
+	showsUsual := downtime.ShowsUsual(calm[""])
+	for region, flow := range out.flows {
 		if showsUsual {
 			flow.Usual = downtime.Usual(calm[region])
+		}
+		if region == "" {
+			step := traffic.SlotOf(api.Range{From: all[0].Sent, To: now})
+			flow.Samples = traffic.Samples(all, step, c.node.Roster.IntervalOf(service))
 		}
 		out.flows[region] = flow
 	}
 
 	if err == nil && showsUsual {
-		out.legs, err = c.records.ReadLegs(service, byRegion[""], api.DelayedAfter(out.flows[""].Usual, c.node.Timing))
+		out.legs, err = c.records.ReadLegs(service, arrived, api.DelayedAfter(out.flows[""].Usual, c.node.Timing))
 	}
 	return out, err
-}
-
-// summarizeArrivals takes at least one canary, oldest first.
-func summarizeArrivals(arrived []downtime.Canary, step time.Duration) (f api.Flow) {
-	for at := arrived[0].Sent.Truncate(step); len(arrived) > 0; at = at.Add(step) {
-		n := 0
-		for ; n < len(arrived) && arrived[n].Sent.Before(at.Add(step)); n++ {
-			noteArrival(&f, arrived[n].Sent, arrived[n].Sent.Add(arrived[n].Latency), arrived[n].Latency)
-		}
-
-		f.Samples = append(f.Samples, api.Sample{At: at.Add(step / 2), Latency: medianLatency(arrived[:n])})
-		arrived = arrived[n:]
-	}
-	return f
-}
-
-func medianLatency(arrived []downtime.Canary) time.Duration {
-	if len(arrived) == 0 {
-		return 0
-	}
-	byLatency := func(a, b downtime.Canary) int { return cmp.Compare(a.Latency, b.Latency) }
-	return slices.SortedFunc(slices.Values(arrived), byLatency)[len(arrived)/2].Latency
 }
 
 // IncidentLinks returns the links of an incident's notifications that lead away from the status page.

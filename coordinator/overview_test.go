@@ -85,35 +85,3 @@ func TestDays(t *testing.T) {
 		}
 	})
 }
-
-func TestLatenciesOfAWeekAndOf90Days(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		c := coordinator(t, store.NewInMemory())
-		// The history begins at midnight.
-		fillTimed(t, c, time.Now(), 5*60, func(minute int, _ string) (probes.Outcome, time.Duration) {
-			switch {
-			case minute < 120:
-				return probes.Delivered, time.Second
-			case minute < 240:
-				return probes.Lost, 0
-			}
-			return probes.Delivered, 9 * time.Second
-		})
-		time.Sleep(5 * time.Hour)
-
-		for days, want := range map[int][]time.Duration{7: {0, time.Second, 0, 9 * time.Second}, 90: {0, time.Second}} {
-			samples, ok := c.Latencies("mail", days)
-			if !ok || len(samples) < 84 {
-				t.Fatalf("Latencies of %d days = %d samples, %v; want at least 84, true", days, len(samples), ok)
-			}
-
-			var got []time.Duration
-			for _, s := range samples[len(samples)-len(want):] {
-				got = append(got, s.Latency)
-			}
-			if !cmp.Equal(got, want) {
-				t.Errorf("last latencies of %d days = %v, want %v", days, got, want)
-			}
-		}
-	})
-}

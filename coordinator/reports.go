@@ -35,7 +35,7 @@ func (c *Coordinator) SLA(period api.Period, domain string) ([]api.SLA, error) {
 
 // ListMail returns the canaries behind an incident's tally, or false if the history does not answer
 // within a second. Unlike Report it does not count, so it never holds up the count that a resolve
-// awaits. All viewers share one reading, which is kept the longer the more canaries it has.
+// awaits. All viewers share one reading.
 func (c *Coordinator) ListMail(in api.Incident) (api.Report, bool) {
 	voters := records.VotingRegions(c.records.Terms().RosterOf(in), in)
 	r := report.NewFindings(in, report.Watch{}).BuildReport(voters)
@@ -43,12 +43,16 @@ func (c *Coordinator) ListMail(in api.Incident) (api.Report, bool) {
 		return r, false
 	}
 
-	maxAge := c.node.Timing.Upkeep/12 + time.Duration(min(in.Mail.Sent, records.MaxDetailed))*2*time.Millisecond
 	load := func() (api.Report, error) { return c.records.ReadReport(in) }
-	read, ok := c.overview.mail.find(in.ID, cachedIncidents).get(maxAge, load)
+	read, ok := c.overview.mail.find(in.ID, cachedIncidents).get(c.maxAgeOfMail(in), load)
 
 	r.Canaries = read.Canaries
 	r.Missing = read.Missing
 	r.Slowest = read.Slowest
 	return r, ok
+}
+
+// maxAgeOfMail returns for how long viewers share a reading of an incident's canaries: the more it has, the longer.
+func (c *Coordinator) maxAgeOfMail(in api.Incident) time.Duration {
+	return c.node.Timing.Upkeep/12 + time.Duration(min(in.Mail.Sent, records.MaxDetailed))*2*time.Millisecond
 }

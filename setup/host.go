@@ -48,6 +48,7 @@ const (
 	HostSecretsDir = "host-secrets" // this host's own secrets
 	CommandsDir    = "commands"     // the programs of destinations
 	LoginFile      = "web.yml"      // TLS and users for http.login_listen
+	StyleFile      = "public.css"   // gives the public view the company's look
 	SigningKeyFile = "signing.key"  // only where people run apply
 	AppliedFile    = "applied"      // beside the signing key: the last version that it signed here
 )

@@ -18,6 +18,7 @@ import (
 
 	"mailquorum/internal/api"
 	"mailquorum/internal/login"
+	"mailquorum/internal/wording"
 )
 
 // endpoint is one operation of the API. A test generates openapi.json from these fields.
@@ -30,18 +31,39 @@ type endpoint struct {
 	handle       handler
 }
 
-// handler is an HTTP handler whose error is sent to the client as JSON.
+// handler is an HTTP handler whose error is sent to a browser as a page, and to other clients as JSON.
 type handler func(http.ResponseWriter, *http.Request) error
 
 func (h handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	switch err := h(w, r); {
-	case errors.Is(err, api.ErrNotFound):
-		writeError(w, http.StatusNotFound, err.Error())
-	case errors.Is(err, api.ErrInvalid):
-		writeError(w, http.StatusBadRequest, err.Error())
-	case err != nil:
-		writeError(w, http.StatusInternalServerError, err.Error())
+	err := h(w, r)
+	if err == nil {
+		return
 	}
+
+	code := http.StatusInternalServerError
+	switch {
+	case errors.Is(err, api.ErrNotFound):
+		code = http.StatusNotFound
+	case errors.Is(err, api.ErrInvalid):
+		code = http.StatusBadRequest
+	case errors.Is(err, api.ErrUnavailable):
+		code = http.StatusServiceUnavailable
+	}
+
+	wantsPage := strings.Contains(r.Header.Get("Accept"), "text/html") && !strings.HasPrefix(r.URL.Path, "/api/")
+	if !wantsPage || showError(w, r, code, err) != nil {
+		writeError(w, code, err.Error())
+	}
+}
+
+// showError shows an error such as "not found: no such incident" with its first part as the headline.
+func showError(w http.ResponseWriter, r *http.Request, code int, err error) error {
+	headline, detail, _ := strings.Cut(err.Error(), ": ")
+	f := frame{Site: "mailquorum", Root: rootOf(r), Tone: "none", Title: wording.Capitalize(headline)}
+	return renderTemplate(w, code, "error.tmpl", struct {
+		frame
+		Detail string
+	}{f, detail})
 }
 
 func (s *server) apiEndpoints() []endpoint {
@@ -214,7 +236,7 @@ func (s *server) postRemark(w http.ResponseWriter, r *http.Request) error {
 	remark.Author = cmp.Or(user, remark.Author)
 	remark, err := s.Write.Remark(remark)
 	if errors.Is(err, api.ErrNotSaved) {
-		w.Header().Set("Content-Type", "application/json; charset=utf-8")
+		w.Header().Set("Content-Type", jsonType)
 		w.WriteHeader(http.StatusAccepted)
 		return json.NewEncoder(w).Encode(remark)
 	}
@@ -281,7 +303,7 @@ func writeJSON(w http.ResponseWriter, r *http.Request, v any) error {
 	}
 	body = append(body, '\n')
 
-	w.Header().Set("Content-Type", "application/json; charset=utf-8")
+	w.Header().Set("Content-Type", jsonType)
 	if r.Method == http.MethodPost {
 		w.WriteHeader(http.StatusCreated)
 		w.Write(body)
@@ -295,7 +317,7 @@ func writeJSON(w http.ResponseWriter, r *http.Request, v any) error {
 }
 
 func writeError(w http.ResponseWriter, code int, text string) {
-	w.Header().Set("Content-Type", "application/json; charset=utf-8")
+	w.Header().Set("Content-Type", jsonType)
 	w.WriteHeader(code)
 	json.NewEncoder(w).Encode(map[string]string{"error": text})
 }

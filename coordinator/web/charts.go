@@ -2,7 +2,6 @@ package web
 
 import (
 	"cmp"
-	"encoding/json"
 	"fmt"
 	"math"
 	"slices"
@@ -10,12 +9,12 @@ import (
 
 	"mailquorum/internal/api"
 	"mailquorum/internal/duration"
+	"mailquorum/internal/roster"
 	"mailquorum/internal/wording"
 )
 
 // The server draws the charts as SVG, so they need no script and no inline style. All positions
-// are in percent, so a chart fits any width without stretching its text. For zooming, page.js
-// redraws the latency with uPlot.
+// are in percent, so a chart fits any width without stretching its text.
 
 // timeAxis maps a period to 0 to 100 percent. Its labels are in the location of To.
 type timeAxis struct{ From, To time.Time }
@@ -35,26 +34,33 @@ type tick struct {
 	Label string
 }
 
-// Ticks returns up to four round times.
+// Ticks returns up to six round times. A midnight is labelled with its date.
 func (a timeAxis) Ticks() (out []tick) {
-	least := a.To.Sub(a.From) / 4
-	step := (least + 24*time.Hour).Truncate(24 * time.Hour)
-	layout := "2 Jan"
-	for _, minutes := range []time.Duration{720, 360, 180, 60, 30, 15, 5, 2, 1} {
+	least := a.To.Sub(a.From) / 7
+	step := (least + roster.Day - 1).Truncate(roster.Day)
+	for _, minutes := range []time.Duration{720, 360, 240, 120, 60, 30, 20, 10, 5, 2, 1} {
 		if minutes*time.Minute >= least {
 			step = minutes * time.Minute
-			layout = "15:04"
 		}
 	}
 
-	_, seconds := a.To.Zone()
-	offset := time.Duration(seconds) * time.Second
-	for t := a.From.Add(offset).Truncate(step).Add(-offset); t.Before(a.To); t = t.Add(step) {
+	// The steps are those of a wall clock, so that they stay round where summer time begins or ends.
+	zone := a.To.Location()
+	from := a.From.In(zone)
+	for minutes := 0; ; minutes += int(step / time.Minute) {
+		t := time.Date(from.Year(), from.Month(), from.Day(), 0, minutes, 0, 0, zone)
+		if !t.Before(a.To) {
+			return out
+		}
+
+		layout := "15:04"
+		if t.Format(layout) == "00:00" {
+			layout = "2 Jan"
+		}
 		if x := a.position(t); x > 3 && x < 96 {
-			out = append(out, tick{x, t.In(a.To.Location()).Format(layout)})
+			out = append(out, tick{x, t.Format(layout)})
 		}
 	}
-	return out
 }
 
 // bar is a part of an axis.
@@ -63,6 +69,13 @@ type bar struct{ X, Width float64 }
 // newBar returns a bar that is wide enough to be seen.
 func newBar(from, to float64) bar {
 	return bar{min(from, 99), max(1, percent(to-from, 100))}
+}
+
+// drawRange returns the bar of a range of time.
+func (a timeAxis) drawRange(r api.Range) bar {
+	const narrowest = 0.3
+	from, to := a.position(r.From), a.position(r.To)
+	return bar{min(from, 100-narrowest), max(narrowest, percent(to-from, 100))}
 }
 
 // latencyChart shows how long mail took, on a logarithmic scale.
@@ -74,10 +87,10 @@ type latencyChart struct {
 }
 
 type line struct {
-	Name, Path string
-	Dots       string // a path of the samples that have no neighbour, which a line would not show
-	Style      int    // 0 to 4
-	Series     string // JSON for uPlot: Unix seconds, and latencies in milliseconds
+	Name, Path  string
+	Dots        string // a path of the samples that have no neighbour, which a line would not show
+	Style       int    // 0 to 2
+	Median, P95 time.Duration
 }
 
 var latencyGrid = []time.Duration{
@@ -89,34 +102,30 @@ var latencyGrid = []time.Duration{
 
 // series is the delivery times behind one line.
 type series struct {
-	name    string
-	samples []api.Sample
+	name        string
+	samples     []api.Sample
+	median, p95 time.Duration
 }
 
-// drawLatency draws the last days. One day begins with its first sample. It returns nil if no mail has arrived.
-func drawLatency(lines []series, days int, downtime []api.Span, now time.Time) *latencyChart {
+// drawLatency draws a line for each series, and marks those of the spans in which mail was down. It returns nil if no
+// mail has arrived.
+func drawLatency(axis timeAxis, lines []series, spans []api.Span) *latencyChart {
 	low := len(latencyGrid) - 2
 	high := 0
-	age := time.Minute
 	for _, l := range lines {
 		for _, s := range l.samples {
-			if s.Latency <= 0 {
-				continue
+			if s.Latency > 0 {
+				i, _ := slices.BinarySearch(latencyGrid[1:len(latencyGrid)-1], s.Latency)
+				low = min(low, i)
+				high = max(high, i+1)
 			}
-			i, _ := slices.BinarySearch(latencyGrid[1:len(latencyGrid)-1], s.Latency)
-			low = min(low, i)
-			high = max(high, i+1)
-			age = max(age, now.Sub(s.At))
 		}
 	}
 	if high == 0 {
 		return nil
 	}
-	if age > 23*time.Hour || days > 1 {
-		age = time.Duration(days) * 24 * time.Hour
-	}
 
-	c := &latencyChart{timeAxis: timeAxis{now.Add(-age.Round(time.Minute)), now}}
+	c := &latencyChart{timeAxis: axis}
 	top := float64(latencyGrid[high])
 	height := func(d time.Duration) float64 {
 		return percent(math.Log(top/float64(d)), math.Log(top/float64(latencyGrid[low])))
@@ -126,52 +135,57 @@ func drawLatency(lines []series, days int, downtime []api.Span, now time.Time) *
 	}
 
 	for i, l := range lines {
-		var path, dots []byte
-		points := [2][]int64{{}, {}}
-		for k, s := range l.samples {
-			points[0] = append(points[0], s.At.Unix())
-			points[1] = append(points[1], s.Latency.Milliseconds())
-			isFirst := k == 0 || l.samples[k-1].Latency == 0
-			isLast := k == len(l.samples)-1 || l.samples[k+1].Latency == 0
-
-			switch {
-			case s.Latency == 0:
-			case isFirst && isLast:
-				dots = fmt.Appendf(dots, "M%g %gh.01", c.position(s.At), height(s.Latency))
-			case isFirst:
-				path = fmt.Appendf(path, "M%g %gh.1", c.position(s.At), height(s.Latency))
-			default:
-				path = fmt.Appendf(path, "L%g %g", c.position(s.At), height(s.Latency))
-			}
-		}
-
-		data, _ := json.Marshal(points) // cannot fail
-		c.Lines = append(c.Lines, line{l.name, string(path), string(dots), i % 5, string(data)})
+		drawn := line{Name: l.name, Style: i % 3, Median: l.median, P95: l.p95}
+		drawn.Path, drawn.Dots = axis.drawLine(l.samples, height)
+		c.Lines = append(c.Lines, drawn)
 	}
-
-	for _, d := range downtime {
-		if end := cmp.Or(d.To, now); end.After(c.From) {
-			c.Outages = append(c.Outages, newBar(c.position(d.From), c.position(end)))
+	for _, s := range spans {
+		if end := cmp.Or(s.To, axis.To); s.State == api.Down && end.After(axis.From) {
+			c.Outages = append(c.Outages, axis.drawRange(api.Range{From: s.From, To: end}))
 		}
 	}
 	return c
 }
 
-func downtimeOf(d api.Domain, incidents []api.Incident) (out []api.Span) {
-	for _, in := range incidents {
-		for _, s := range d.Services {
-			out = append(out, slices.DeleteFunc(in.SpansOf(s.Name), func(s api.Span) bool { return s.State != api.Down })...)
+// drawLine returns the SVG paths of the samples that have a neighbour, and of the others. Where the delivery time
+// jumps, the line rises only at the slow sample: a slope would show a delay before any mail was delayed.
+func (a timeAxis) drawLine(samples []api.Sample, height func(time.Duration) float64) (line, dots string) {
+	const jump = 3
+	for i, s := range samples {
+		isFirst := i == 0 || samples[i-1].Latency == 0
+		isLast := i == len(samples)-1 || samples[i+1].Latency == 0
+		x, y := a.position(s.At), height(s.Latency)
+
+		switch {
+		case s.Latency == 0:
+		case isFirst && isLast:
+			dots += fmt.Sprintf("M%g %gh.01", x, y)
+		case isFirst:
+			line += fmt.Sprintf("M%g %gh.1", x, y)
+		case s.Latency > jump*samples[i-1].Latency:
+			line += fmt.Sprintf("H%gV%g", x, y)
+		default:
+			line += fmt.Sprintf("L%g %g", x, y)
 		}
 	}
-	return out
+	return line, dots
 }
 
 // daysChart has a bar for each day: the worse, the taller.
 type daysChart struct {
 	Days      int
 	Bars      []dayBar
-	Uptime    string // in percent, rounded down; empty if nothing was monitored
+	Uptime    string // "99.93 %", rounded down; empty if too little was monitored
 	Monitored string // for how long, and for how long not if that is more than a little
+}
+
+// Width returns for how many days the chart has room. A single day across the whole chart would look like a long time.
+func (c daysChart) Width() int { return max(c.Days, 14) }
+
+// Gaps returns the dashes of the line that separates the days. They are equally wide on the screen for any Width.
+func (c daysChart) Gaps() string {
+	gap := float64(c.Width()) / 300
+	return fmt.Sprintf("%.3f %.3f", gap, 1-gap)
 }
 
 // dayBar stands for one day, or for several quiet ones in a row. That keeps the page of many domains small.
@@ -189,11 +203,15 @@ var dayBars = map[api.State]dayBar{
 }
 
 // drawDays takes the same days of some services. It draws the worst of each day, and gives the lowest uptime.
-// The public gets no links to incidents.
+// The public gets that only after a day, and no links to incidents.
 func drawDays(services [][]api.Day, isPublic bool) (c daysChart) {
 	days := worstDays(services)
 	c.Days = len(days)
-	c.Uptime, c.Monitored = lowestUptime(services)
+	least := time.Hour
+	if isPublic {
+		least = roster.Day
+	}
+	c.Uptime, c.Monitored = lowestUptime(services, least)
 
 	for x := 0; x < len(days); x += c.Bars[len(c.Bars)-1].Width {
 		d := days[x]
@@ -237,80 +255,41 @@ func worstDays(services [][]api.Day) (worst []api.Day) {
 	return worst
 }
 
-// lowestUptime returns the uptime of the service that has the lowest, and the time that it is a share of. It
-// leaves out those that were monitored for less than a day, because a few minutes would decide their uptime.
-func lowestUptime(services [][]api.Day) (uptime, monitored string) {
+// lowestUptime returns the uptime of the service that has the lowest, and the time that it is a share of. It leaves out
+// those that were monitored for less than least, because a few minutes would decide their uptime.
+func lowestUptime(services [][]api.Day, least time.Duration) (uptime, monitored string) {
 	lowest := math.Inf(1)
 	for _, days := range services {
-		var watched, down, unknown time.Duration
-		for _, d := range days {
-			watched += d.Watched
-			down += d.Down
-			unknown += d.Unknown
-		}
-		if watched < 24*time.Hour {
+		u := api.UptimeOf(days)
+		share, _ := u.Percent()
+		if u.Watched < least || share >= lowest {
 			continue
 		}
 
-		share := math.Floor(1e5*max(0, watched-down).Seconds()/watched.Seconds()) / 1e3
-		if share < lowest {
-			lowest = share
-			uptime = fmt.Sprint(share)
-			monitored = duration.Format(watched.Round(time.Minute), duration.Words)
-			if gap := wording.UnknownTime(unknown, watched+unknown); gap != "" {
-				monitored += "; " + gap
-			}
+		lowest = share
+		uptime = wording.Percentage(share)
+		monitored = duration.Format(u.Watched, duration.Words)
+		if gap := wording.UnknownTime(u.Unknown, u.Watched+u.Unknown); gap != "" {
+			monitored += "; " + gap
 		}
 	}
 	return uptime, monitored
 }
 
-// mark is a canary on a time axis.
-type mark struct {
-	api.Canary
-	X float64
-}
-
-func (a timeAxis) drawMarks(canaries []api.Canary) (out []mark) {
-	for _, c := range canaries {
-		c.Sent = c.Sent.In(a.To.Location())
-		out = append(out, mark{c, a.position(c.Sent)})
-	}
-	return out
-}
-
-// leg is one row of a waterfall.
-type leg struct {
-	bar
-	Name    string
-	Took    time.Duration
-	Longest bool
-}
-
-// drawWaterfall splits a canary's latency at its Received fields. It skips a hop whose clock is
-// off by more than the fields' precision, so that the legs add up to the latency.
-func drawWaterfall(c api.Canary) (legs []leg) {
-	from := c.Region
-	var reached time.Duration
-	longest := 0
-	add := func(to string, at time.Duration) {
-		b := newBar(percent(float64(reached), float64(c.Latency)), percent(float64(at), float64(c.Latency)))
-		took := at - reached
-		legs = append(legs, leg{bar: b, Name: from + " → " + to, Took: took})
-		if took > legs[longest].Took {
-			longest = len(legs) - 1
-		}
-		from = to
-		reached = at
-	}
-
-	for _, h := range c.Hops {
-		if at := h.At.Sub(c.Sent); at >= reached-time.Second && at <= c.Latency+time.Second {
-			add(cmp.Or(h.By, "an unnamed server"), min(max(at, reached), c.Latency))
+// sinceFirstDay returns the days of some services without those before the monitor began to test any of them.
+func sinceFirstDay(all map[string][]api.Day, services []string) map[string][]api.Day {
+	first := math.MaxInt
+	for _, name := range services {
+		days := all[name]
+		first = min(first, max(0, len(days)-1))
+		if i := slices.IndexFunc(days, func(d api.Day) bool { return d.State != api.Unknown }); i >= 0 {
+			first = min(first, i)
 		}
 	}
 
-	add("mailbox", c.Latency)
-	legs[longest].Longest = true
-	return legs
+	since := map[string][]api.Day{}
+	for _, name := range services {
+		since[name] = all[name][first:]
+	}
+	return since
 }

@@ -7,6 +7,8 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
+	"log/slog"
 	"mime"
 	"net/http"
 	"net/url"
@@ -18,6 +20,7 @@ import (
 
 	"github.com/hashicorp/golang-lru/v2/simplelru"
 	"github.com/klauspost/compress/gzip"
+	"golang.org/x/time/rate"
 
 	"mailquorum/coordinator/report"
 	"mailquorum/internal/api"
@@ -33,14 +36,26 @@ const (
 )
 
 // PublicHandler serves only the public views: that of all domains at /, and that of each below /domains/NAME/.
-// Its links are relative, so a proxy may put it, or one domain's view, under any path.
+// Its links are relative, so a proxy may put it, or one domain's view, under any path. Unlike the public view of
+// Handler, other sites may frame and fetch it.
 func PublicHandler(source Source, opt Options) http.Handler {
-	return compress(withDefaultHeaders(newPublicMux(source, opt)))
+	opt.Log = cmp.Or(opt.Log, slog.New(slog.DiscardHandler))
+	views := compress(withHeaders(publicPolicy, newPublicMux(source, opt, "public")))
+
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		w.Header().Set("Access-Control-Allow-Origin", "*")
+		w.Header().Set("Cross-Origin-Resource-Policy", "cross-origin")
+		views.ServeHTTP(w, r)
+	})
 }
 
 type publicServer struct {
 	Options
-	source Source
+	source  Source
+	caching string // "public" if a proxy may keep the documents, and otherwise "private"
+
+	style         document // the company's stylesheet
+	styleWarnings rate.Sometimes
 
 	mu        sync.Mutex
 	documents *simplelru.LRU[[3]string, *document] // by pattern, domain and variant
@@ -62,8 +77,9 @@ type rendering struct {
 	err         error
 }
 
-func newPublicMux(source Source, opt Options) *http.ServeMux {
-	s := &publicServer{Options: opt, source: source}
+func newPublicMux(source Source, opt Options, caching string) *http.ServeMux {
+	s := &publicServer{Options: opt, source: source, caching: caching}
+	s.styleWarnings.Interval = time.Hour
 	s.documents, _ = simplelru.NewLRU[[3]string, *document](maxDocuments, nil) // fails only for a size below 1
 
 	const domain = "GET /domains/{domain}"
@@ -76,7 +92,13 @@ func newPublicMux(source Source, opt Options) *http.ServeMux {
 	for _, root := range roots {
 		mux.Handle(root+"/{$}", s.serveView(htmlType, writePage))
 		mux.Handle(root+"/feed.atom", s.serveView("application/atom+xml; charset=utf-8", writeFeed))
+		mux.Handle(root+"/api/v2/status.json", s.serveView(jsonType, writeStatuspageStatus))
+		mux.Handle(root+"/api/v2/summary.json", s.serveView(jsonType, writeStatuspageSummary))
+		mux.HandleFunc(root+"/public.css", s.serveStyle)
 		mux.HandleFunc(root+"/static/{file}", serveStatic)
+
+		// Readers of Statuspage's format make this link from an incident's ID.
+		mux.HandleFunc(root+"/incidents/{id}", func(w http.ResponseWriter, _ *http.Request) { redirect(w, "../") })
 	}
 
 	mux.HandleFunc(domain, func(w http.ResponseWriter, r *http.Request) {
@@ -103,6 +125,25 @@ func (s *publicServer) serveView(mediaType string, write func(io.Writer, publicV
 			return write(w, v)
 		})
 	}
+}
+
+// serveStyle serves the company's stylesheet, which is empty if there is none.
+func (s *publicServer) serveStyle(w http.ResponseWriter, r *http.Request) {
+	d := s.style.read(viewMaxAge, func(w io.Writer) error {
+		if s.ReadStyle == nil {
+			return nil
+		}
+
+		css, err := s.ReadStyle()
+		if err != nil && !errors.Is(err, fs.ErrNotExist) {
+			s.styleWarnings.Do(func() { s.Log.Warn("the public view is shown without its stylesheet", "err", err) })
+		}
+		_, err = w.Write(css)
+		return err
+	})
+
+	w.Header().Set("Cache-Control", "no-cache")
+	d.send(w, r, cssType)
 }
 
 // serveSLA serves the periods of last, this and next year, so that strangers can ask for only a few reports.
@@ -144,7 +185,6 @@ func (s *publicServer) serve(
 		return
 	}
 
-	w.Header().Set("Access-Control-Allow-Origin", "*") // so that other sites can show the feed
 	d := s.findDocument([3]string{r.Pattern, domain, variant}).read(maxAge, write)
 	switch {
 	case errors.Is(d.err, api.ErrNotFound):
@@ -152,7 +192,7 @@ func (s *publicServer) serve(
 	case d.err != nil:
 		http.Error(w, "the status is not available: try again in a minute", http.StatusServiceUnavailable)
 	default:
-		w.Header().Set("Cache-Control", "public, max-age=0, s-maxage="+strconv.Itoa(int(maxAge.Seconds())))
+		w.Header().Set("Cache-Control", s.caching+", max-age=0, s-maxage="+strconv.Itoa(int(maxAge.Seconds())))
 		d.send(w, r, mediaType)
 	}
 }

@@ -130,7 +130,7 @@ func TestCustomerTexts(t *testing.T) {
 		}
 		_, page, _ := get(t, PublicHandler(f, opt), "/")
 		_, feed, _ := get(t, PublicHandler(f, opt), "/feed.atom")
-		wantTexts(t, "public page when "+c.name, page, []string{"<b>Email status: d0.test</b>"}, st.Cluster)
+		wantTexts(t, "public page when "+c.name, page, []string{">Email status: d0.test</b>"}, st.Cluster)
 
 		fmt.Fprintf(&got, "\n== %s\n", c.name)
 		write("page", regexp.MustCompile(`(?s)<h1>.*?</section>`).FindString(page))

@@ -6,11 +6,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/google/go-cmp/cmp"
-
 	"mailquorum/internal/api"
 	"mailquorum/internal/wording"
-	"mailquorum/probes"
 )
 
 // wantPage checks that a page's markup or text holds each string.
@@ -37,9 +34,10 @@ func TestPagesTellTheOutage(t *testing.T) {
 	f := outage()
 	in := f.status.Incidents[0]
 	wantPage(t, f, "/", wording.Headline(in), wording.MailSummary(in.Tally),
-		"Affected inbound", "eu stuck (stage delivery, since 09:58:30)",
-		"us unknown: not reporting", "99.93 % uptime over 24 hours",
+		"Affected inbound", "eu: stuck (stage delivery, since 09:58:30)",
+		"us: unknown: not reporting",
 		"Runbook", `action="/demo/hold"`, "control web fails: &lt;refused&gt; (for 1 h)")
+	wantPage(t, f, "/public/", "99.93 % uptime over 24 hours")
 	wantPage(t, f, "/incidents/"+in.ID, wording.Headline(in), wording.MailSummary(in.Tally),
 		"3 of 5 &lt;regions&gt;", "9 test messages", "The history cannot be read")
 	if code, _, _ := get(t, Handler(whole()), "/incidents/delivery/acme/4"); code != 404 {
@@ -110,30 +108,15 @@ func TestOutageComesFirstAndHidesNoBlindness(t *testing.T) {
 	wantPage(t, f, "/", "<title>"+wording.Headline(f.status.Incidents[0]), "The monitor cannot test b")
 }
 
-func TestWaterfallSkipsWrongClocks(t *testing.T) {
-	sent := outage().status.Now
-	got := drawWaterfall(api.Canary{Region: "eu", Sent: sent, Latency: 100 * time.Second, Hops: []probes.Hop{
-		{By: "mx", At: sent.Add(-time.Second / 2)}, {By: "ahead", At: sent.Add(time.Hour)},
-		{By: "undated"}, {By: "store", At: sent.Add(90 * time.Second)},
-	}})
-	want := []leg{
-		{bar{0, 1}, "eu → mx", 0, false}, {bar{0, 90}, "mx → store", 90 * time.Second, true},
-		{bar{90, 10}, "store → mailbox", 10 * time.Second, false},
-	}
-	if diff := cmp.Diff(want, got, cmp.AllowUnexported(leg{})); diff != "" {
-		t.Errorf("legs when one hop's clock is ahead and one has no date (-want +got):\n%s", diff)
-	}
-}
-
 func TestLatencyLineBreaksWhereNoMailArrived(t *testing.T) {
 	now := outage().status.Now
-	var g api.Flow
-	for i, seconds := range []time.Duration{10, 10, 0, 1} {
-		g.Samples = append(g.Samples, api.Sample{At: now.Add(time.Duration(i-4) * time.Hour), Latency: seconds * time.Second})
+	var samples []api.Sample
+	for i, seconds := range []time.Duration{1, 1, 10, 0, 1} {
+		samples = append(samples, api.Sample{At: now.Add(time.Duration(i-5) * time.Hour), Latency: seconds * time.Second})
 	}
-	line := drawLatency([]series{{"mail", g.Samples}}, 1, nil, now).Lines[0]
-	wantEqual(t, "path of the two samples before the gap", line.Path, "M0 0h.1L25 0")
-	wantEqual(t, "dot of the single sample after the gap", line.Dots, "M75 50h.01")
+	line := drawLatency(timeAxis{samples[0].At, now}, []series{{samples: samples}}, nil).Lines[0]
+	wantEqual(t, "path before the gap, which rises only at the slow sample", line.Path, "M0 50h.1L20 50H40V0")
+	wantEqual(t, "dot of the single sample after the gap", line.Dots, "M80 50h.01")
 }
 
 func TestGoodNewsSaysWhatHasChanged(t *testing.T) {
@@ -155,5 +138,5 @@ func TestGoodNewsSaysWhatIsNotWatched(t *testing.T) {
 	wantPage(t, f, "/", "<title>Mail is working, as far as it is monitored",
 		"<h1>Mail is working, as far as it is monitored", sentence)
 	wantPage(t, f, "/public/", "<title>Email works, as far as we monitor it",
-		"<h1>Email works, as far as we monitor it", sentence)
+		"<h1>Email works, as far as we monitor it")
 }

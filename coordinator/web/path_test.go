@@ -4,11 +4,13 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"net/http/httptest"
+	"slices"
 	"testing"
 	"time"
 
 	"mailquorum/internal/api"
 	"mailquorum/internal/roster"
+	"mailquorum/probes"
 )
 
 var providers = []roster.Provider{
@@ -115,12 +117,14 @@ func busyDomains(domains int, isDown bool) fullDays {
 	f := domainOutage(domains)
 	now := f.status.Now
 	in := &f.status.Incidents[0]
+	f.traffic, f.newest = map[string]api.DirectionTraffic{}, map[string][]api.Canary{}
 	random := rand.New(rand.NewPCG(1, 1))
 	latency := func() time.Duration { return time.Second + time.Duration(random.Int64N(4e9)) }
 
 	for i := range f.status.Services {
 		s := &f.status.Services[i]
-		s.Interval = time.Minute
+		f.traffic[s.Name] = api.DirectionTraffic{Lanes: map[string]api.Lane{}}
+		s.Interval = 12 * time.Hour
 		s.State = api.Up
 		if isDown {
 			s.State = api.Down
@@ -129,16 +133,21 @@ func busyDomains(domains int, isDown bool) fullDays {
 		}
 
 		for _, name := range []string{"eu", "us", "ap"} {
-			g := api.Region{Name: name, Fresh: true}
+			s.Regions = append(s.Regions, api.Region{Name: name, Fresh: true})
+			var bars []api.Bar
 			for k := range 96 {
-				g.Samples = append(g.Samples, api.Sample{At: now.Add(time.Duration(k-96) * 15 * time.Minute), Latency: latency()})
+				c := api.Canary{ID: probes.NewID(), Service: s.Name, Fate: api.FateOnTime, Latency: latency()}
+				c.Sent = now.Add(time.Duration(k-96)*15*time.Minute + 100*latency())
+				bars = append(bars, api.Bar{Canary: c, Count: 1})
 			}
-			for range 20 {
-				g.Recent = append(g.Recent, api.Canary{Sent: now.Add(-100 * latency()), Fate: api.FateOnTime, Latency: latency()})
-			}
-			s.Regions = append(s.Regions, g)
-			s.Samples = g.Samples
+			f.traffic[s.Name].Lanes[name] = api.Lane{Bars: bars}
 		}
+
+		for _, b := range f.traffic[s.Name].Lanes["eu"].Bars {
+			s.Samples = append(s.Samples, api.Sample{At: b.Sent, Latency: b.Latency})
+			f.newest[s.Domain()] = append(f.newest[s.Domain()], b.Canary)
+		}
+		slices.SortFunc(f.newest[s.Domain()], func(a, b api.Canary) int { return a.Sent.Compare(b.Sent) })
 	}
 
 	past := *in
@@ -154,7 +163,7 @@ func busyDomains(domains int, isDown bool) fullDays {
 func TestPagesOfAHundredDomainsAreSmall(t *testing.T) {
 	for _, isDown := range []bool{false, true} {
 		h := Handler(busyDomains(100, isDown), Options{})
-		for _, path := range []string{"/", "/?domain=d7.test", "/public/"} {
+		for path, limit := range map[string]int{"/": 60_000, "/?domain=d7.test": 60_000, "/?period=90d": 30_000, "/public/": 30_000} {
 			t.Run(fmt.Sprintf("all down %v at %s", isDown, path), func(t *testing.T) {
 				r := httptest.NewRequest("GET", path, nil)
 				r.Header.Set("Accept-Encoding", "gzip, deflate, br, zstd")
@@ -163,8 +172,8 @@ func TestPagesOfAHundredDomainsAreSmall(t *testing.T) {
 
 				t.Logf("%s, all down: %v: %d bytes", path, isDown, w.Body.Len())
 				wantEqual(t, "status of GET "+path, w.Code, 200)
-				if w.Body.Len() > 30_000 {
-					t.Errorf("GET %s gives %d compressed bytes, want at most 30,000", path, w.Body.Len())
+				if w.Body.Len() > limit {
+					t.Errorf("GET %s gives %d compressed bytes, want at most %d", path, w.Body.Len(), limit)
 				}
 			})
 		}

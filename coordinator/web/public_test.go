@@ -15,23 +15,25 @@ import (
 )
 
 // taint writes "private" into every text below v, also in fields that are added later.
-func taint(v reflect.Value) {
+func taint(v reflect.Value) { fillTexts(v, "private") }
+
+func fillTexts(v reflect.Value, text string) {
 	switch {
 	case !v.CanSet():
 	case v.Kind() == reflect.String:
-		v.SetString("private")
+		v.SetString(text)
 	case v.Kind() == reflect.Pointer:
 		v.Set(reflect.New(v.Type().Elem()))
-		taint(v.Elem())
+		fillTexts(v.Elem(), text)
 	case v.Kind() == reflect.Slice:
 		v.Set(reflect.MakeSlice(v.Type(), 1, 1))
-		taint(v.Index(0))
+		fillTexts(v.Index(0), text)
 	case v.Kind() == reflect.Map:
 		v.Set(reflect.MakeMap(v.Type()))
-		v.SetMapIndex(reflect.ValueOf("private").Convert(v.Type().Key()), reflect.Zero(v.Type().Elem()))
+		v.SetMapIndex(reflect.ValueOf(text).Convert(v.Type().Key()), reflect.Zero(v.Type().Elem()))
 	case v.Kind() == reflect.Struct:
 		for i := range v.NumField() {
-			taint(v.Field(i))
+			fillTexts(v.Field(i), text)
 		}
 	}
 }
@@ -68,14 +70,12 @@ func TestPublicViewLeaksNothing(t *testing.T) {
 	q.Kind, q.Services = api.Maintenance, []string{"inbound"}
 	in.ID, in.Subject, in.Provider = "delivery/acme/3", "delivery/acme", "acme"
 	in.Services, in.Summary = []string{"inbound"}, "Mail stops at private"
-	st.NotWatched = nil
 	s.Path.Domain = "a.test"
 	s.Incident = in.ID
 	s.Condition = verdict.Stuck
 	s.Path.Direction = roster.Inbound
 	in.Alerts = 1
 	s.Samples[0] = api.Sample{At: st.Now, Latency: time.Second}
-	s.Regions[0].Samples = s.Samples
 	for what := range eventLooks {
 		e := in.Timeline[0]
 		e.At, e.What, e.Via = st.Now, what, ""
@@ -87,7 +87,10 @@ func TestPublicViewLeaksNothing(t *testing.T) {
 		Services: map[string]ServiceInfo{"inbound": {DomainName: "a.test"}},
 	}
 	for _, in.State = range []api.IncidentState{api.IncidentOpen, api.IncidentRecovering} {
-		for _, path := range []string{"/", "/feed.atom", "/domains/a.test/", "/domains/a.test/feed.atom"} {
+		for _, path := range []string{
+			"/", "/feed.atom", "/api/v2/status.json", "/api/v2/summary.json",
+			"/domains/a.test/", "/domains/a.test/feed.atom", "/domains/a.test/api/v2/summary.json",
+		} {
 			t.Run(fmt.Sprint(in.State, " at ", path), func(t *testing.T) {
 				code, body, _ := get(t, PublicHandler(fixed{status: st}, opt), path)
 				wantTexts(t, fmt.Sprintf("GET %s (status %d)", path, code), body, []string{"Incoming email"}, "private")
@@ -158,8 +161,8 @@ func TestThePublicChartHasNoFalseAlarm(t *testing.T) {
 	}
 
 	wantTexts(t, "public pages after an incident", readAll(t, PublicHandler(f, Options{}), "/"),
-		[]string{"[1000,777000,1000]", `<details class="card" id="chart">`})
+		[]string{">1 h</text>", `<details class="card" id="chart">`})
 	in.FalseAlarm = &api.Remark{Kind: api.FalseAlarm}
 	wantTexts(t, "public pages after a false alarm", readAll(t, PublicHandler(f, Options{}), "/"),
-		[]string{"[1000,0,1000]"}, "777000")
+		[]string{">1 s</text>", `class="dots`}, ">1 h</text>")
 }

@@ -1,10 +1,8 @@
 package web
 
 import (
-	"cmp"
 	"net/http"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
@@ -18,9 +16,9 @@ type statusPage struct {
 	Status        api.Status
 	Answers       []answer
 	Announcements []string
-	Pauses        []string // the silences and maintenance
-	Rows          []row
-	Counts        string      // of the domains by state, if there are several
+	Pauses        []string    // the silences and maintenance
+	Table         table       // if the page has several domains
+	Counts        string      // of those domains, by state
 	Domain        *domainPart // if the page has only one domain
 	Reporting     []string    // the nodes with a fresh report
 
@@ -32,50 +30,44 @@ func (p statusPage) IsAtTop(id string) bool {
 	return slices.ContainsFunc(p.Answers, func(a answer) bool { return a.Incident != nil && a.Incident.ID == id })
 }
 
+// table has a row for each domain, or in the public view of one domain for each direction of its mail. It leaves out a
+// column that would be empty.
+type table struct {
+	Rows      []row
+	HasStrips bool // the rows show the newest test messages, and not the days
+	Legend    legend
+}
+
+// HasUptime reports whether some row has an uptime.
+func (t table) HasUptime() bool {
+	return slices.ContainsFunc(t.Rows, func(r row) bool { return r.Days.Uptime != "" })
+}
+
+// HasTimes reports whether some row has a delivery time.
+func (t table) HasTimes() bool {
+	return slices.ContainsFunc(t.Rows, func(r row) bool { return r.Usual > 0 || r.Last > 0 })
+}
+
+// Days returns how many days each row shows.
+func (t table) Days() (most int) {
+	for _, r := range t.Rows {
+		most = max(most, r.Days.Days)
+	}
+	return most
+}
+
 // row is the line of a domain, or of one direction of its mail.
 type row struct {
 	look
 	Name, Link string
 	Detail     string
 	Days       daysChart
+	Strip      []messageBar
 
 	Usual time.Duration
 	Last  time.Duration // the latency of the last message, while mail is slow or Usual is not known yet
-}
 
-// domainPart is what only the page of one domain has.
-type domainPart struct {
-	Name     string
-	Warnings string // unless the top of the page has them
-	Paths    []domainPath
-	Services []serviceCard // the troubled ones first
-	Periods  []chartPeriod
-	Chart    *latencyChart
-	IsUnread bool // the history has not answered for the chart
-}
-
-// chartPeriod is a choice of the chart.
-type chartPeriod struct {
-	Days     int
-	Name     string
-	IsChosen bool
-}
-
-var chartPeriods = []chartPeriod{{Days: 1, Name: "Day"}, {Days: 7, Name: "Week"}, {Days: 90, Name: "90 days"}}
-
-// serviceCard shows what each region sees of a service.
-type serviceCard struct {
-	api.Service
-	Title  string
-	Now    time.Time
-	Recent timeAxis
-	Rows   []regionRow
-}
-
-type regionRow struct {
-	api.Region
-	look
-	Marks []mark
+	services []api.Service
 }
 
 // maxDomainIncidents is how many incidents the status of one domain lists.
@@ -129,6 +121,11 @@ func (s *server) showStatus(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 
+	view, err := parseViewedTime(r, st.Now)
+	if err != nil {
+		return err
+	}
+
 	domains := st.Domains()
 	p := statusPage{frame: newFrame(r, st), Status: st}
 	p.Answers = s.answerStatus(p.frame, st, domains)
@@ -138,24 +135,46 @@ func (s *server) showStatus(w http.ResponseWriter, r *http.Request) error {
 	p.Buttons = s.Buttons
 	p.addCallouts(r, domains)
 
-	days := s.source.Days(serviceNames(st.Services))
 	if len(domains) == 1 {
-		p.Rows = listDirections(domains[0], days)
-		p.Domain = s.describeDomain(r, st, domains[0])
+		p.Domain = s.describeDomain(p.frame, st, domains[0], view)
 		if warnings := wording.DomainWarnings(domains[0]); !strings.Contains(p.Answers[0].Detail, warnings) {
 			p.Domain.Warnings = warnings
 		}
-		return renderTemplate(w, http.StatusOK, "status.tmpl", p)
+	} else {
+		p.Counts = wording.CountDomains(domains)
+		p.Table = s.listDomains(st, domains, view.period != periods[len(periods)-1])
+	}
+	return renderTemplate(w, http.StatusOK, "status.tmpl", p)
+}
+
+// The overview draws at most maxOverviewBars test messages, unless each domain would get fewer than minStrip. The link
+// of each holds a random ID, which does not compress.
+const (
+	maxOverviewBars    = 1200
+	minStrip, maxStrip = 12, 48
+)
+
+// listDomains returns the table of the overview, with each domain's newest test messages or with its days.
+func (s *server) listDomains(st api.Status, domains []api.Domain, hasStrips bool) table {
+	t := table{HasStrips: hasStrips}
+	services := serviceNames(st.Services)
+	days := sinceFirstDay(s.source.Days(services), services)
+
+	perDomain := min(max(maxOverviewBars/max(1, len(domains)), minStrip), maxStrip)
+	var newest map[string][]api.Canary
+	if hasStrips {
+		newest, _ = s.source.NewestMail(perDomain)
 	}
 
-	p.Counts = wording.CountDomains(domains)
 	for _, d := range domains {
 		line := newRow(d, days, false)
 		line.Detail = wording.DomainState(d)
 		line.Link = "?domain=" + d.Name
-		p.Rows = append(p.Rows, line)
+		line.Strip = drawStrip(d, newest[d.Name], perDomain, st.Now)
+		t.Legend.addBars(line.Strip)
+		t.Rows = append(t.Rows, line)
 	}
-	return renderTemplate(w, http.StatusOK, "status.tmpl", p)
+	return t
 }
 
 // addCallouts adds what a reader must know beside the state of the mail.
@@ -193,67 +212,11 @@ func newRow(d api.Domain, days map[string][]api.Day, isPublic bool) row {
 		Name:  d.Name,
 		Days:  drawDays(all, isPublic),
 		Usual: d.Flow().Usual,
+
+		services: d.Services,
 	}
 	if worst.State == api.Degraded || worst.State == api.Up && line.Usual == 0 {
 		line.Last = worst.Latency
 	}
 	return line
-}
-
-// listDirections returns a line for each service of a domain.
-func listDirections(d api.Domain, days map[string][]api.Day) (rows []row) {
-	for _, v := range d.Services {
-		rows = append(rows, newRow(api.Domain{Name: nameLine(v), Services: []api.Service{v}}, days, false))
-	}
-	return rows
-}
-
-// nameLine names a service where its domain is known.
-func nameLine(v api.Service) string { return cmp.Or(wording.MailName(v.Direction()), v.Name) }
-
-func (s *server) describeDomain(r *http.Request, st api.Status, d api.Domain) *domainPart {
-	part := &domainPart{Name: d.Name, Paths: drawCurrentPath(d), Periods: slices.Clone(chartPeriods)}
-	for _, v := range api.SortByUrgency([]api.Domain{d}) {
-		recent := api.RecentIntervals * max(st.Interval, v.Interval)
-		card := serviceCard{
-			Service: v,
-			Title:   nameLine(v),
-			Now:     st.Now,
-			Recent:  timeAxis{st.Now.Add(-recent), st.Now},
-		}
-		for _, g := range v.Regions {
-			sight := look{sightTones[v.SightOf(g)], wording.RegionSight(v, g)}
-			card.Rows = append(card.Rows, regionRow{g, sight, card.Recent.drawMarks(g.Recent)})
-		}
-		part.Services = append(part.Services, card)
-	}
-
-	isAsked := func(p chartPeriod) bool { return strconv.Itoa(p.Days) == r.FormValue("days") }
-	period := &part.Periods[max(0, slices.IndexFunc(part.Periods, isAsked))]
-	period.IsChosen = true
-
-	lines, isRead := s.readSeries(d, period.Days)
-	part.IsUnread = !isRead
-	part.Chart = drawLatency(lines, period.Days, downtimeOf(d, st.Incidents), st.Now)
-	return part
-}
-
-// readSeries returns the delivery times of each direction. The last day of a single route has those of each region.
-func (s *server) readSeries(d api.Domain, days int) (lines []series, isRead bool) {
-	isRead = true
-	for _, v := range d.Services {
-		switch {
-		case days > 1:
-			samples, ok := s.source.Latencies(v.Name, days)
-			isRead = isRead && ok
-			lines = append(lines, series{nameLine(v), samples})
-		case v.Path == nil:
-			for _, g := range v.Regions {
-				lines = append(lines, series{g.Name, g.Samples})
-			}
-		default:
-			lines = append(lines, series{nameLine(v), v.Samples})
-		}
-	}
-	return lines, isRead
 }

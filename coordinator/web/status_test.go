@@ -2,7 +2,9 @@ package web
 
 import (
 	"encoding/json"
+	"fmt"
 	"regexp"
+	"strings"
 	"testing"
 	"time"
 
@@ -44,7 +46,7 @@ func inferredOutage() fixed {
 }
 
 func TestOverviewHasARowForEachDomain(t *testing.T) {
-	_, body, _ := get(t, Handler(fullDays{domainOutage(100)}, Options{}), "/")
+	_, body, _ := get(t, Handler(fullDays{domainOutage(100)}, Options{}), "/?period=90d")
 	rows := regexp.MustCompile(`(?s)<tr class=.*?</tr>`).FindAllString(body, -1)
 	if len(rows) != 100 {
 		t.Fatalf("the overview of 100 domains has %d rows, want 100", len(rows))
@@ -56,14 +58,44 @@ func TestOverviewHasARowForEachDomain(t *testing.T) {
 	wantTexts(t, "overview", body, []string{"100 domains", "1 stuck, 99 working"})
 }
 
-func TestDomainHasChartsOfThreePeriods(t *testing.T) {
-	f := domainOutage(2)
-	f.status.Services[0].Samples = []api.Sample{{At: f.status.Now.Add(-24 * time.Hour), Latency: time.Second}}
+func TestOverviewHasAStripOfEachDomainsNewestMessages(t *testing.T) {
+	for domains, want := range map[int]int{2: 2 * maxStrip, 100: maxOverviewBars} {
+		_, body, _ := get(t, Handler(busyDomains(domains, false), Options{}), "/")
+		wantEqual(t, fmt.Sprint("links to messages of ", domains, " domains"), strings.Count(body, `href="messages/`), want)
+	}
+}
 
-	wantPage(t, f, "/?domain=d0.test", "The path of the mail", "last 24 h", "days=7#chart", "days=90#chart")
-	wantPage(t, f, "/?domain=d0.test&days=7", "last 7 days", "[7000]]")
-	wantPage(t, f, "/?domain=d0.test&days=90", "last 90 days", "[90000]]")
-	wantPage(t, f, "/?domain=d0.test&days=100000", "last 24 h")
+func TestANewMonitorHasNoEmptyColumn(t *testing.T) {
+	f := domainOutage(2)
+	f.status.Services[5].Usual = 0
+	days := fullDays{f}.Days(serviceNames(f.status.Services))
+	for _, list := range days {
+		for i := range list {
+			list[i] = api.Day{State: api.Unknown}
+		}
+		list[89] = api.Day{State: api.Up, Watched: time.Minute}
+	}
+
+	for _, path := range []string{"/?period=90d", "/public/"} {
+		_, page, _ := get(t, Handler(givenDays{f, days}, Options{}), path)
+		wantTexts(t, path, page, []string{">Today</th>", `<rect class="up" x="0"`}, `<rect class="none" x=`, ">Uptime<", ">Delivery time<")
+	}
+}
+
+type givenDays struct {
+	fixed
+	days map[string][]api.Day
+}
+
+func (g givenDays) Days([]string) map[string][]api.Day { return g.days }
+
+func TestDomainHasOneChartOfItsPeriod(t *testing.T) {
+	f := domainOutage(2)
+	samples := []api.Sample{{At: f.status.Now.Add(-time.Hour), Latency: time.Second}}
+	f.traffic = map[string]api.DirectionTraffic{"d0.test-inbound": {Samples: samples, Median: time.Second, P95: time.Minute}}
+
+	wantPage(t, f, "/?domain=d0.test", "The path of the mail", "Inbound mail1 s1 min", `d="M50 0h.01"`)
+	wantPage(t, f, "/?domain=d0.test&period=1d", `d="M95.8 0h.01"`)
 	if code, _, _ := get(t, Handler(f, Options{}), "/?domain=other.test"); code != 404 {
 		t.Errorf("status of the page of an unknown domain = %d, want 404", code)
 	}
@@ -108,7 +140,7 @@ func TestDomainThatIsDownHasNoGreenRegion(t *testing.T) {
 	_, body, _ := get(t, Handler(inferredOutage(), Options{}), "/?domain=d0.test")
 	card := regexp.MustCompile(`(?s)id="service-d0.test-inbound".*?</section>`).FindString(body)
 	wantTexts(t, "card of an untested service that is down",
-		card, []string{"not tested since the problem began"}, "#sign-up")
+		card, []string{"not tested since the problem began"}, "#sign-up", "sight up")
 }
 
 func TestNothingIsGreenBesideAProblem(t *testing.T) {
@@ -150,7 +182,7 @@ func TestDaysOfADomainAreItsWorst(t *testing.T) {
 	wantEqual(t, "width of the bar of the two good days", c.Bars[0].Width, 2)
 	wantEqual(t, "position of the bar of the bad day", c.Bars[1].X, 2)
 	wantEqual(t, "incident of the bar of the bad day", c.Bars[1].Incident, down.Incident)
-	wantEqual(t, "uptime in percent", c.Uptime, "75")
+	wantEqual(t, "uptime in percent", c.Uptime, "75 %")
 }
 
 func TestIncidentShowsWhoIsResponsible(t *testing.T) {

@@ -69,15 +69,17 @@ func (a audience) findLastWords(in api.Incident) (words []publicUpdate, rest api
 type publicAnnouncement struct {
 	ID, Title, Text string
 	Made            time.Time
+	services        []string
 }
 
 // listAnnouncements returns those that are meant for one of the audience's domains.
 func (a audience) listAnnouncements(all []api.Remark, domains []api.Domain) (list []publicAnnouncement) {
 	for _, r := range all {
-		var readers []string
+		var readers, services []string
 		for _, d := range domains {
 			if slices.ContainsFunc(serviceNames(d.Services), r.Covers) {
 				readers = append(readers, a.titleOfDomain(d))
+				services = append(services, serviceNames(d.Services)...)
 			}
 		}
 		if readers == nil {
@@ -85,6 +87,7 @@ func (a audience) listAnnouncements(all []api.Remark, domains []api.Domain) (lis
 		}
 
 		p := publicAnnouncement{ID: r.ID, Title: "Announcement", Text: a.hideOtherDomains(r.Text), Made: r.Made}
+		p.services = services
 		if len(readers) < len(domains) {
 			p.Title += " for " + wording.NameSome(readers, "domain")
 		}

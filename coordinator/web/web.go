@@ -24,6 +24,7 @@ import (
 	"mailquorum/internal/login"
 	"mailquorum/internal/roster"
 	"mailquorum/internal/secret"
+	"mailquorum/probes"
 )
 
 // Source is the coordinator. Its methods block to read old incidents from disk, and for up to two
@@ -32,13 +33,18 @@ type Source interface {
 	Overview() api.Status
 	DomainOverview(domain string) api.Status // without services if there is no such domain
 	Days(services []string) map[string][]api.Day
-	Latencies(service string, days int) (_ []api.Sample, ok bool) // of the last days, oldest first
-	Updates() []api.Remark                                        // the public ones, corrected, oldest first
+	Updates() []api.Remark // the public ones, corrected, oldest first
 	IncidentLinks(api.Incident) []notify.Link
 	Incidents() []api.Incident             // the open ones, then the recent closed ones
 	AllIncidents() ([]api.Incident, error) // in the same order
 	Incident(id string) (api.Incident, bool)
 	Candidates(incident string) []roster.Provider // whom a person can make responsible for it
+
+	// These have the test messages. Callers share their results. ok is false if the history has not answered yet.
+	Traffic(services []string, length time.Duration, until time.Time) (_ api.Traffic, ok bool) // a zero until is now
+	IncidentTraffic(api.Incident) (_ api.Traffic, ok bool)
+	NewestMail(n int) (byDomain map[string][]api.Canary, ok bool)
+	Message(service string, sent time.Time, id probes.ID) (api.Message, error) // api.ErrNotFound or api.ErrUnavailable
 }
 
 // Reports reads the history, and blocks meanwhile. It returns api.ErrNotFound or a disk error.
@@ -59,13 +65,17 @@ type Options struct {
 	Write   Write
 	Hooks   map[string]http.Handler // webhooks by destination name, served at /hooks/NAME
 	Buttons []Button                // the demo's buttons on the status page
-	Log     *slog.Logger            // gets the requests with a wrong token
+	Log     *slog.Logger            // gets the requests with a wrong token, and why ReadStyle fails
 
 	Services   map[string]ServiceInfo // by name
 	Support    map[string]string      // how to reach a provider, by its name; not public
 	OwnServers map[string]string      // as in wording.Contacts; not public
 	PublicURL  string                 // of the public view, for links in its feed and summary
+	PublicHelp string                 // one line for the readers of the public view
 	ByDomain   bool                   // PublicHandler has no view of all domains
+
+	// ReadStyle returns the company's stylesheet for the public view, or fs.ErrNotExist if there is none. It may block.
+	ReadStyle func() ([]byte, error)
 
 	// BugReport returns a ZIP archive about the last period of that length, api.ErrInvalid or a disk error.
 	BugReport func(since time.Duration) ([]byte, error)
@@ -117,11 +127,12 @@ type server struct {
 
 // Handler returns the handler for all paths.
 func Handler(source Source, opt Options) http.Handler {
-	guard := login.NewGuard(cmp.Or(opt.Log, slog.New(slog.DiscardHandler)))
-	s := &server{opt, source, make(chan struct{}, maxReaders), guard}
+	opt.Log = cmp.Or(opt.Log, slog.New(slog.DiscardHandler))
+	s := &server{opt, source, make(chan struct{}, maxReaders), login.NewGuard(opt.Log)}
 	mux := http.NewServeMux()
 	mux.Handle("GET /{$}", handler(s.showStatus))
 	mux.Handle("GET /incidents/{id...}", handler(s.showIncident))
+	mux.Handle("GET /messages/{service}/{sent}/{id}", handler(s.showMessage))
 	mux.Handle("GET /act/{id...}", handler(s.showForms))
 	mux.Handle("POST /act/{id...}", handler(s.postForm))
 	mux.Handle("GET /runbook", handler(s.showRunbook))
@@ -129,7 +140,7 @@ func Handler(source Source, opt Options) http.Handler {
 
 	opt.PublicURL = cmp.Or(opt.PublicURL, opt.Root+"/public/")
 	opt.ByDomain = false
-	public := newPublicMux(source, opt)
+	public := withHeaders(publicPolicy+noFraming, newPublicMux(source, opt, "private"))
 	mux.Handle("GET /public/", http.StripPrefix("/public", public))
 	mux.HandleFunc("GET /public", func(w http.ResponseWriter, _ *http.Request) { redirect(w, "public/") })
 
@@ -151,7 +162,7 @@ func Handler(source Source, opt Options) http.Handler {
 	}
 
 	// A browser sends its login along with another site's request too.
-	return compress(withDefaultHeaders(http.NewCrossOriginProtection().Handler(mux)))
+	return compress(withHeaders(privatePolicy+noFraming, http.NewCrossOriginProtection().Handler(mux)))
 }
 
 // compress uses only gzip, because an encoder of zstd takes megabytes.
@@ -171,14 +182,22 @@ func redirect(w http.ResponseWriter, location string) {
 	w.WriteHeader(http.StatusSeeOther)
 }
 
-const contentSecurityPolicy = "default-src 'none'; style-src 'self'; script-src 'self'; connect-src 'self'; " +
-	"img-src 'self'; form-action 'self'; frame-ancestors 'none'; base-uri 'none'"
+// The content security policies forbid inline and foreign content. Only the public view may have images in data: URLs,
+// for a company's logo.
+const (
+	basePolicy = "default-src 'none'; style-src 'self'; script-src 'self'; connect-src 'self'; " +
+		"form-action 'self'; base-uri 'none'"
 
-// withDefaultHeaders forbids inline and foreign content, framing and caching.
-func withDefaultHeaders(next http.Handler) http.Handler {
+	privatePolicy = basePolicy + "; img-src 'self'"
+	publicPolicy  = basePolicy + "; img-src 'self' data:"
+	noFraming     = "; frame-ancestors 'none'"
+)
+
+// withHeaders sets a content security policy, and forbids caching.
+func withHeaders(policy string, next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		h := w.Header()
-		h.Set("Content-Security-Policy", contentSecurityPolicy)
+		h.Set("Content-Security-Policy", policy)
 		h.Set("X-Content-Type-Options", "nosniff")
 		h.Set("Referrer-Policy", "same-origin") // with no-referrer, a form's Origin would be null
 		h.Set("Cache-Control", "no-store")
@@ -188,17 +207,28 @@ func withDefaultHeaders(next http.Handler) http.Handler {
 
 func serveCSS(css string) http.HandlerFunc {
 	return func(w http.ResponseWriter, _ *http.Request) {
-		w.Header().Set("Content-Type", "text/css; charset=utf-8")
+		w.Header().Set("Content-Type", cssType)
 		w.Header().Set("Cache-Control", "max-age=300")
 		io.WriteString(w, css)
 	}
 }
 
-const htmlType = "text/html; charset=utf-8"
+const (
+	htmlType = "text/html; charset=utf-8"
+	cssType  = "text/css; charset=utf-8"
+	jsonType = "application/json; charset=utf-8"
+)
+
+// renderTurn lets one private page be rendered at a time. That is most of a viewer's cost, so many viewers wait for
+// each other, and leave the processor to the monitor.
+var renderTurn sync.Mutex
 
 func renderTemplate(w http.ResponseWriter, code int, name string, data any) error {
 	var b bytes.Buffer
-	if err := templates().ExecuteTemplate(&b, name, data); err != nil {
+	renderTurn.Lock()
+	err := templates().ExecuteTemplate(&b, name, data)
+	renderTurn.Unlock()
+	if err != nil {
 		return err
 	}
 

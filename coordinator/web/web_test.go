@@ -1,6 +1,7 @@
 package web
 
 import (
+	"cmp"
 	"encoding/json"
 	"io"
 	"net/http"
@@ -23,6 +24,9 @@ import (
 type fixed struct {
 	status  api.Status
 	updates []api.Remark
+	traffic map[string]api.DirectionTraffic // in any range
+	newest  map[string][]api.Canary
+	message api.Message
 }
 
 func (f fixed) Overview() api.Status { return f.status }
@@ -45,8 +49,25 @@ func (f fixed) Days([]string) map[string][]api.Day {
 		}},
 	}
 }
-func (f fixed) Latencies(_ string, days int) ([]api.Sample, bool) {
-	return []api.Sample{{At: f.status.Now.AddDate(0, 0, -days/2), Latency: time.Duration(days) * time.Second}}, true
+func (f fixed) Traffic(_ []string, length time.Duration, until time.Time) (api.Traffic, bool) {
+	end := cmp.Or(until, f.status.Now)
+	return api.Traffic{Range: api.Range{From: end.Add(-length), To: end}, Directions: f.traffic}, true
+}
+func (f fixed) IncidentTraffic(api.Incident) (api.Traffic, bool) {
+	return f.Traffic(nil, time.Hour, time.Time{})
+}
+func (f fixed) NewestMail(n int) (map[string][]api.Canary, bool) {
+	newest := map[string][]api.Canary{}
+	for domain, all := range f.newest {
+		newest[domain] = all[max(0, len(all)-n):]
+	}
+	return newest, true
+}
+func (f fixed) Message(_ string, _ time.Time, id probes.ID) (api.Message, error) {
+	if id != f.message.ID {
+		return api.Message{}, api.ErrNotFound
+	}
+	return f.message, nil
 }
 func (f fixed) Updates() []api.Remark                 { return f.updates }
 func (f fixed) Incidents() []api.Incident             { return f.status.Incidents }
@@ -109,6 +130,9 @@ func get(t *testing.T, h http.Handler, path string) (int, string, http.Header) {
 	w := httptest.NewRecorder()
 	h.ServeHTTP(w, httptest.NewRequest("GET", path, nil))
 	b, _ := io.ReadAll(w.Body)
+	if strings.Contains(string(b), "ZgotmplZ") {
+		t.Errorf("GET %s has a link that the template has rejected:\n%s", path, b)
+	}
 	return w.Code, string(b), w.Header()
 }
 

@@ -52,19 +52,6 @@ var sightTones = map[api.Sight]string{
 	api.SightWaiting:    "none",
 }
 
-// fateMarks names the symbol of each fate.
-var fateMarks = map[api.Fate]string{
-	api.FateOnTime:  "ok",
-	api.FateDelayed: "late",
-	api.FateFailed:  "failed",
-	api.FateAwaited: "wait",
-	api.FateMissing: "wait",
-	api.FateLost:    "lost",
-	api.FateUnknown: "unknown",
-
-	api.FateSetAside: "unknown",
-}
-
 var eventLooks = map[api.EventKind]look{
 	api.Began:             {"slow", "The problem begins"},
 	api.Voted:             {"slow", "A region notices it"},
@@ -128,9 +115,32 @@ func formatZonedTime(t, now time.Time) string {
 	return formatTime(t, now) + t.In(now.Location()).Format(" MST")
 }
 
-// formatMinute is formatTime without the seconds, and with the zone.
+// formatMinute is formatClock with the zone.
 func formatMinute(t, now time.Time) string {
-	return strings.TrimSuffix(formatTime(t, now), t.Format(":05")) + t.In(now.Location()).Format(" MST")
+	return formatClock(t, now) + t.In(now.Location()).Format(" MST")
+}
+
+// formatClock is formatTime without the seconds.
+func formatClock(t, now time.Time) string {
+	return strings.TrimSuffix(formatTime(t, now), t.Format(":05"))
+}
+
+// formatTimes returns "09:02 to 09:14", or one time if both lie in the same minute. Dates are as in formatTime.
+func formatTimes(r api.Range, now time.Time) string {
+	from, to := formatClock(r.From, now), formatClock(r.To, r.From.In(now.Location()))
+	if r.To.Truncate(time.Minute).Equal(r.From.Truncate(time.Minute)) {
+		return from
+	}
+	return from + " to " + to
+}
+
+// formatAge returns the time since t, in whole minutes once that is more than one.
+func formatAge(t, now time.Time) string {
+	age := max(0, api.DurationBetween(t, now))
+	if age > time.Minute {
+		age = age.Truncate(time.Minute)
+	}
+	return duration.Format(age, duration.Short)
 }
 
 func formatSpan(from, to time.Time) string {
@@ -202,5 +212,8 @@ var templateFuncs = template.FuncMap{
 	"minute":         formatMinute,
 	"sentence":       func(text string) string { return wording.Capitalize(strings.TrimSuffix(text, ".")) + "." },
 	"fate":           wording.FateWord,
-	"mark":           func(f api.Fate) string { return fateMarks[f] },
+	"shape":          func(f api.Fate) string { return fateShapes[f] },
+	"messageLink":    messageLink,
+	"age":            formatAge,
+	"timeRange":      formatRange,
 }

@@ -20,10 +20,11 @@ type Flow struct {
 	// For a service in an incident, it is Mail.Usual.
 	Usual time.Duration `json:"usual_ns,omitempty"`
 
-	Samples []Sample `json:"-"` // the last day, oldest first
+	Samples []Sample `json:"-"` // the last day, oldest first; not for a region
 }
 
-// Sample is the median latency of the mail sent around a time, or 0 if none of it has arrived.
+// Sample is the median delivery time of some mail, and when the message that took this long was sent. A Latency of 0
+// marks a time from which no mail has arrived.
 type Sample struct {
 	At      time.Time
 	Latency time.Duration

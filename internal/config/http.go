@@ -30,13 +30,17 @@ type HTTP struct {
 	URL string `yaml:"url,omitempty"`
 
 	// PublicListen is the host:port of a server for the public view alone, which shows no
-	// replies, addresses, regions or notes. Put a TLS proxy in front of it. Default: none, the view
-	// is only at /public/ of listen.
+	// replies, addresses, regions or notes. Put a TLS proxy in front of it. Other sites may frame and
+	// fetch only this port. Default: none, the view is only at /public/ of listen.
 	PublicListen string `yaml:"public_listen,omitempty"`
 
 	// PublicURL is the http:// or https:// address at which people reach the public view.
 	// Default: none, the links in its feed and summary are relative.
 	PublicURL string `yaml:"public_url,omitempty"`
+
+	// PublicHelp is one line that tells the readers of the public view where to get help, such as "Call the service desk
+	// on extension 4711." Default: none.
+	PublicHelp string `yaml:"public_help,omitempty"`
 
 	// PublicByDomain makes public_listen serve only each domain's own view, below /domains/NAME/. Set it if
 	// the domains belong to different customers. Default: false, it also lists all domains at /.

@@ -93,6 +93,29 @@ func groupEmail(list []Email) (groups []emailGroup) {
 	return groups
 }
 
+// group is groupEmail for one kind of reader. A mailbox that cannot be read keeps its user from all email, so the
+// public is not told by which direction's test messages we noticed.
+func (r reader) group(list []Email) []emailGroup {
+	if r.noun != public.noun {
+		return groupEmail(list)
+	}
+
+	var widened []Email
+	for _, e := range list {
+		isUnreadable := e.Condition == verdict.Unreadable && (e.State == api.Down || e.State == api.Degraded)
+		if !isUnreadable || e.Direction == "" {
+			widened = append(widened, e)
+			continue
+		}
+		for _, e.Direction = range api.Directions {
+			if !slices.Contains(widened, e) {
+				widened = append(widened, e)
+			}
+		}
+	}
+	return groupEmail(widened)
+}
+
 // clause words a group without a full stop.
 func (r reader) clause(g emailGroup, isPast, withDomains bool) string {
 	fares := predicate(g.condition, isPast) + onlyIf(g.condition == verdict.Working, " again")
@@ -123,7 +146,7 @@ const maxEmailClauses = 3
 
 // describe returns a sentence for each kind of trouble.
 func (r reader) describe(list []Email, isPast, withDomains bool) (sentences []string) {
-	for i, g := range groupEmail(list) {
+	for i, g := range r.group(list) {
 		if i == maxEmailClauses {
 			return append(sentences, "Other domains are affected too.")
 		}
@@ -133,10 +156,12 @@ func (r reader) describe(list []Email, isPast, withDomains bool) (sentences []st
 }
 
 // describeOtherEmail says which other mail of the troubled domains is not confirmed, and that internal email works if
-// it does in all of them.
+// it does in all of them, and their mailboxes can be read.
 func describeOtherEmail(list []Email) (sentences []string) {
 	isTroubled := map[string]bool{}
+	isUnreadable := false
 	for _, g := range groupEmail(list) {
+		isUnreadable = isUnreadable || g.condition == verdict.Unreadable
 		for _, domain := range g.domains {
 			isTroubled[domain] = true
 		}
@@ -157,7 +182,7 @@ func describeOtherEmail(list []Email) (sentences []string) {
 	if unconfirmed != nil {
 		sentences = append(sentences, cannotConfirm(unconfirmed, "")+".")
 	}
-	if working > 0 && working == len(isTroubled) {
+	if working > 0 && working == len(isTroubled) && !isUnreadable {
 		sentences = append(sentences, "Internal email works.")
 	}
 	return sentences
@@ -192,7 +217,7 @@ type CustomerStatus struct {
 func (c CustomerStatus) Banner() (headline, detail string) {
 	if trouble := public.describe(c.Email, false, c.WithDomains); trouble != nil {
 		headline, rest := trouble[0], trouble[1:]
-		for _, g := range groupEmail(c.Email)[1:] {
+		for _, g := range public.group(c.Email)[1:] {
 			if !c.WithDomains && g.condition != verdict.Working { // each of a domain's directions that fails belongs in it
 				headline = strings.TrimSuffix(headline, ".") + ", and " + strings.ToLower(rest[0])
 				rest = rest[1:]
@@ -228,6 +253,43 @@ func (c CustomerStatus) Banner() (headline, detail string) {
 		return "Email works, as far as we monitor it.", "Our test messages are arriving."
 	}
 	return "Email works.", "Our test messages are arriving."
+}
+
+// TestedEmail says which email of some domains the monitor tests. It returns "" if there are only single routes, whose
+// titles say that.
+func TestedEmail(list []Email) string {
+	hasOutside := map[string]bool{}
+	var directions []roster.Direction
+	for _, e := range list {
+		hasOutside[e.Domain] = hasOutside[e.Domain] || e.Direction != roster.Internal
+		if e.Direction != "" && !slices.Contains(directions, e.Direction) {
+			directions = append(directions, e.Direction)
+		}
+	}
+
+	var onlyInternal []string
+	for _, e := range list {
+		if !hasOutside[e.Domain] {
+			onlyInternal = append(onlyInternal, e.Domain)
+		}
+	}
+
+	const limit = "only email between colleagues, and not email from or to other organisations."
+	switch {
+	case directions == nil:
+		return ""
+	case len(onlyInternal) == len(list):
+		return "We test " + limit
+	}
+
+	var adjectives []string
+	for _, d := range api.Directions {
+		if slices.Contains(directions, d) {
+			adjectives = append(adjectives, public.adjectives[d])
+		}
+	}
+	return paragraphOf("We test "+And(adjectives)+" email by sending messages of our own.",
+		onlyIf(onlyInternal != nil, "For "+NameSome(onlyInternal, "domain")+", we test "+limit))
 }
 
 // describeUnknown says which mail is not confirmed, without a full stop.

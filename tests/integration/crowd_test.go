@@ -17,6 +17,10 @@ import (
 
 var viewers = flag.Int("viewers", 5000, "how many people watch the public view in TestCrowd")
 
+// administrators is how many people browse the status page in TestCrowd. Each asks for another time twice a second, so
+// they share no reading of the history.
+const administrators = 20
+
 // plainNginx has no cache, and opens a connection for each request.
 const plainNginx = `daemon off; master_process off; pid nginx.pid; worker_rlimit_nofile 16384;
 events { worker_connections 16384; }
@@ -36,7 +40,8 @@ type crowd struct {
 	failures []error
 }
 
-// TestCrowd has viewers arrive at one coordinator within ten seconds and stay, while an outage is alerted. None may get an error.
+// TestCrowd has viewers arrive at one coordinator within ten seconds and stay, while an outage is alerted. None may get
+// an error.
 func TestCrowd(t *testing.T) {
 	const region = "eu-west"
 	c := startCluster(startLab(t, "tenant"), smallFile+"http: {public_listen: '127.0.0.1:9312'}\n", nil)
@@ -57,6 +62,9 @@ func TestCrowd(t *testing.T) {
 	before := cpuSeconds(c, region)
 	for i := range *viewers {
 		wg.Go(func() { all.watch(ctx, near, refreshEvery*time.Duration(i)/time.Duration(*viewers)) })
+	}
+	for i := range administrators {
+		wg.Go(func() { all.browse(ctx, near, i) })
 	}
 
 	c.set("tenant", "hold")
@@ -91,7 +99,7 @@ func (c *crowd) watch(ctx context.Context, near client, arrival time.Duration) {
 	browser := &http.Client{Timeout: 30 * time.Second, Transport: &http.Transport{DialContext: near.dial}}
 	defer browser.CloseIdleConnections()
 
-	paths := []string{"", "static/style.css", "static/uPlot.min.css", "static/page.js", "static/uPlot.iife.min.js", "static/icon-up.svg"}
+	paths := []string{"", "static/style.css", "public.css", "static/page.js", "static/icon-up.svg"}
 	for pause := arrival; ; pause = refreshEvery {
 		select {
 		case <-ctx.Done():
@@ -99,14 +107,25 @@ func (c *crowd) watch(ctx context.Context, near client, arrival time.Duration) {
 		case <-time.After(pause):
 		}
 		for _, path := range paths {
-			c.load(browser, path)
+			c.load(browser, "http://127.0.0.1:8080/status/"+path)
 		}
 		paths = paths[:1]
 	}
 }
 
-func (c *crowd) load(browser *http.Client, path string) {
-	r, _ := http.NewRequest("GET", "http://127.0.0.1:8080/status/"+path, nil)
+// browse acts like an administrator who clicks on "Earlier" again and again.
+func (c *crowd) browse(ctx context.Context, near client, number int) {
+	browser := &http.Client{Timeout: 30 * time.Second, Transport: &http.Transport{DialContext: near.dial}}
+	defer browser.CloseIdleConnections()
+
+	for age := time.Duration(number) * time.Minute; ctx.Err() == nil; age += administrators * time.Minute {
+		c.load(browser, "http://127.0.0.1:9310/?period=7d&at="+time.Now().UTC().Add(-84*time.Hour-age).Format(time.RFC3339))
+		time.Sleep(time.Second / 2)
+	}
+}
+
+func (c *crowd) load(browser *http.Client, url string) {
+	r, _ := http.NewRequest("GET", url, nil)
 	r.Header.Set("Accept-Encoding", "gzip")
 	began := time.Now()
 	var size int64
@@ -116,7 +135,7 @@ func (c *crowd) load(browser *http.Client, path string) {
 		resp.Body.Close()
 	}
 	if err == nil && resp.StatusCode != http.StatusOK {
-		err = fmt.Errorf("/%s: %s", path, resp.Status)
+		err = fmt.Errorf("%s: %s", url, resp.Status)
 	}
 
 	c.mu.Lock()

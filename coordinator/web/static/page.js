@@ -5,7 +5,7 @@ const period = document.body.dataset.refresh * 1000;
 const zone = document.body.dataset.zone;
 const find = (selector, root = document) => root.querySelector(selector);
 const findAll = selector => [...document.querySelectorAll(selector)];
-const focusable = "main :is(a, button, summary, [tabindex])";
+const focusable = "main :is(a, button, input, summary, [tabindex])";
 let updated = Date.now();
 
 // showLocalTime adds the reader's own time to the onset of an incident.
@@ -17,50 +17,46 @@ function showLocalTime() {
   }
 }
 
-// plots keeps the open charts by ID, so that an update does not undo a zoom.
-const plots = new Map();
-
-// drawPlot draws the latency of the figure around details with uPlot.
-function drawPlot(details) {
-  let plot = plots.get(details.id);
-  if (!details.open) {
-    plot?.destroy();
-    plots.delete(details.id);
-    return;
-  }
-  const lines = [...details.parentNode.querySelectorAll("[data-series]")];
-  const data = uPlot.join(lines.map(e => JSON.parse(e.dataset.series).map(row => row.map(v => v || null))));
-  if (plot) {
-    details.append(plot.root);
-    plot.setData(data, plot.scales.x.max >= plot.data[0].at(-1) && plot.scales.x.min <= plot.data[0][0]);
-    return;
-  }
-  const style = getComputedStyle(details);
-  const axis = { stroke: style.color, grid: { stroke: style.getPropertyValue("--line"), width: 1 }, ticks: { show: false } };
-  const isLong = data[0].at(-1) - data[0][0] > 36 * 3600;
-  const value = (_, ms) => ms == null ? "" : `${ms / 1000} s`;
-  plot = new uPlot({
-    width: details.clientWidth, height: 220, tzDate: t => uPlot.tzDate(new Date(t * 1000), zone),
-    axes: [{ ...axis, values: isLong ? "{D} {MMM} {HH}:{mm}" : "{HH}:{mm}", space: isLong ? 110 : 50 }, { ...axis, size: 60, values: (u, all) => all.map(ms => value(u, ms)) }],
-    series: [{ label: zone, value: "{D} {MMM} {HH}:{mm}" }, ...lines.map(e => ({ label: e.textContent, stroke: getComputedStyle(e).stroke, width: 2, value }))],
-  }, data, details);
-  plots.set(details.id, plot);
+// update makes a node like a fresh one. It replaces only the parts that differ, so that a tooltip or an open
+// date picker outlasts it.
+function update(node, fresh) {
+  if (node.isEqualNode(fresh)) return;
+  const isSameElement = node.cloneNode().isEqualNode(fresh.cloneNode());
+  if (!isSameElement || node.childNodes.length !== fresh.childNodes.length) return node.replaceWith(fresh);
+  const children = [...fresh.childNodes];
+  [...node.childNodes].forEach((child, i) => update(child, children[i]));
 }
 
-// replaceContent keeps what the reader has opened, scrolled to and focused.
+// replaceContent keeps what the reader has opened, scrolled to, typed and focused.
 function replaceContent(page) {
-  const focused = findAll(focusable).indexOf(document.activeElement);
+  const focused = document.activeElement;
+  const place = findAll(focusable).indexOf(focused);
   const scrolled = findAll(".scroll").map(e => [e.id, e.scrollLeft, e.scrollTop]);
   for (const e of findAll("details")) page.getElementById(e.id)?.toggleAttribute("open", e.open);
-  for (const part of ["main", ".clock"]) find(part).replaceWith(find(part, page));
-  findAll(".zoom").forEach(drawPlot);
+  const form = find(".goto");
+  for (const part of ["main", ".clock"]) update(find(part), find(part, page));
+  if (form && !form.isConnected) find(".goto")?.replaceWith(form); // with the time that is being typed
   for (const [id, x, y] of scrolled) document.getElementById(id)?.scrollTo(x, y);
-  findAll(focusable)[focused]?.focus({ preventScroll: true });
+  if (document.activeElement !== focused) {
+    const link = focused.getAttribute("href");
+    const all = findAll(focusable);
+    (all.find(e => e === focused || link && e.getAttribute("href") === link) ?? all[place])?.focus({ preventScroll: true });
+  }
   if (document.title !== page.title) {
     find("[role=status]").textContent = document.title = page.title;
     find("[rel=icon]").replaceWith(find("[rel=icon]", page));
   }
   showLocalTime();
+}
+
+// moveFocus lets the arrow keys go from bar to bar. The Tab key stops only at a few of them.
+function moveFocus(event) {
+  const step = { ArrowLeft: -1, ArrowRight: 1 }[event.key];
+  if (!step || event.altKey || !event.target.matches(".strip > a")) return;
+  const left = bar => bar.getBoundingClientRect().left;
+  const bars = [...event.target.parentNode.children].sort((a, b) => left(a) - left(b));
+  bars[bars.indexOf(event.target) + step]?.focus();
+  event.preventDefault();
 }
 
 // refresh greys out a page that it cannot update: an old "healthy" is the worst that a wall can show.
@@ -82,6 +78,6 @@ async function refresh() {
   setTimeout(refresh, period);
 }
 
-document.addEventListener("toggle", e => e.target.matches(".zoom") && drawPlot(e.target), true);
+document.addEventListener("keydown", moveFocus);
 showLocalTime();
 if (period) setTimeout(refresh, period);

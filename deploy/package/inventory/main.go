@@ -64,12 +64,6 @@ func writeInventory(binary, version, dir string) error {
 		}
 	}
 
-	uPlot, err := addUPlot(notices)
-	if err != nil {
-		return err
-	}
-	libraries = append(libraries, uPlot)
-
 	sbom, err := json.MarshalIndent(map[string]any{
 		"bomFormat":   "CycloneDX",
 		"specVersion": "1.5",
@@ -85,24 +79,6 @@ func writeInventory(binary, version, dir string) error {
 		os.WriteFile(filepath.Join(dir, "NOTICES"), notices.Bytes(), 0o644),
 		os.WriteFile(filepath.Join(dir, "sbom.cdx.json"), sbom, 0o644),
 	)
-}
-
-// addUPlot copies the licence of the script that the status page embeds, and returns its entry.
-func addUPlot(w io.Writer) (component, error) {
-	const stem = "coordinator/web/static/uPlot"
-	script, err := os.ReadFile(stem + ".iife.min.js")
-	if err != nil {
-		return component{}, err
-	}
-
-	m := regexp.MustCompile(`uPlot \(v([\d.]+)\)`).FindStringSubmatch(string(script))
-	if m == nil {
-		return component{}, errors.New("uPlot's first line has no version")
-	}
-
-	text, err := os.ReadFile(stem + ".LICENSE")
-	fmt.Fprintf(w, "\n======== uplot@%s: LICENSE\n\n%s", m[1], text)
-	return component{"library", "uplot", m[1], "pkg:npm/uplot@" + m[1]}, err
 }
 
 var licenceName = regexp.MustCompile(`LICEN[CS]E|COPYING|COPYRIGHT|NOTICE|PATENTS|^[Ll]icen[cs]e(\.md|\.txt)?$`)

@@ -1,0 +1,96 @@
+package coordinator
+
+import (
+	"errors"
+	"fmt"
+	"time"
+
+	"mailquorum/coordinator/records"
+	"mailquorum/internal/api"
+	"mailquorum/probes"
+)
+
+// This file has the test messages that the status page draws. All viewers of a page share one reading, and only one
+// reading runs at a time, so that they cannot take more than one core. Each method waits for at most a second, and
+// callers must not change its result.
+
+// Traffic returns the test messages and figures of one domain's services in a time of some length, which ends at until,
+// or now if that is zero. It returns false if the history has not answered yet.
+func (c *Coordinator) Traffic(services []string, length time.Duration, until time.Time) (api.Traffic, bool) {
+	shared := c.overview.traffic.find(fmt.Sprint(services, length, until.Unix()), cachedTraffic)
+
+	// A reading lasts until the bars would have moved by about a pixel.
+	upkeep := c.node.Timing.Upkeep
+	maxAge := min(max(shared.last().Length()/720, upkeep/12), records.CompareIntervals*upkeep)
+	return shared.get(maxAge, readInTurn(c, func() (api.Traffic, error) {
+		end := until
+		if end.IsZero() {
+			end = time.Now()
+		}
+		return c.records.ReadTraffic(services, api.Range{From: end.Add(-length), To: end})
+	}))
+}
+
+// IncidentTraffic returns the lanes of an incident, or false if the history has not answered yet.
+func (c *Coordinator) IncidentTraffic(in api.Incident) (api.Traffic, bool) {
+	read := readInTurn(c, func() (api.Traffic, error) { return c.records.ReadIncidentTraffic(in) })
+	return c.overview.traffic.find(in.ID, cachedTraffic).get(c.maxAgeOfMail(in), read)
+}
+
+// NewestMail returns the newest n test messages of each domain, oldest first, by api.Service.Domain. It returns false
+// if the history has not answered yet.
+func (c *Coordinator) NewestMail(n int) (map[string][]api.Canary, bool) {
+	read := readInTurn(c, func() (map[string][]api.Canary, error) { return c.records.ReadNewest(n) })
+	return c.overview.newest.find(fmt.Sprint(n), cachedViews).get(c.node.Timing.Upkeep/4, read)
+}
+
+// Message returns a test message, as records.Records.ReadMessage does. It returns api.ErrUnavailable if the history has
+// not answered yet.
+func (c *Coordinator) Message(service string, sent time.Time, id probes.ID) (api.Message, error) {
+	read := readInTurn(c, func() (foundMessage, error) {
+		m, err := c.records.ReadMessage(service, sent, id)
+		if errors.Is(err, api.ErrNotFound) {
+			return foundMessage{err: err}, nil
+		}
+		return foundMessage{message: m}, err
+	})
+
+	key := fmt.Sprint(service, " ", sent.Unix(), id)
+	found, ok := c.overview.messages.find(key, cachedViews).get(c.node.Timing.Upkeep/12, read)
+	if !ok {
+		return api.Message{}, api.ErrUnavailable
+	}
+	return found.message, found.err
+}
+
+// foundMessage is a test message, or the error that says that the history does not have it.
+type foundMessage struct {
+	message api.Message
+	err     error
+}
+
+// maxWaitForTurn is how long a reading waits for the others. That keeps them from piling up behind a database that
+// hangs.
+const maxWaitForTurn = 10 * time.Second
+
+// readInTurn returns a function that brings the history up to date, and calls read once no other reading runs.
+func readInTurn[T any](c *Coordinator, read func() (T, error)) func() (T, error) {
+	return func() (value T, err error) {
+		if c.cfg.History == nil {
+			return value, records.ErrNoHistory
+		}
+		c.records.Refresh()
+
+		select {
+		case c.overview.turn <- struct{}{}:
+			defer func() { <-c.overview.turn }()
+		case <-time.After(maxWaitForTurn):
+			return value, api.ErrUnavailable
+		}
+
+		if value, err = read(); err != nil {
+			c.node.Log.Warn("cannot read the history for the status page", "err", err)
+		}
+		return value, err
+	}
+}

@@ -1,0 +1,132 @@
+package coordinator
+
+import (
+	"errors"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"mailquorum/coordinator/records/history"
+	"mailquorum/coordinator/records/store"
+	"mailquorum/internal/api"
+	"mailquorum/probes"
+)
+
+// fillDays gives a coordinator three days of mail, up to now. On the second, all mail is refused for half an hour.
+func fillDays(t *testing.T) (c *Coordinator, began time.Time) {
+	c = coordinator(t, store.NewInMemory())
+	began = time.Now() // midnight on 1 January
+	fillTimed(t, c, began, 3*1440, func(minute int, _ string) (probes.Outcome, time.Duration) {
+		if minute >= 2000 && minute < 2030 {
+			return probes.Failed, 0
+		}
+		return probes.Delivered, 3 * time.Second
+	})
+	time.Sleep(3 * day)
+	return c, began
+}
+
+func readTraffic(t *testing.T, c *Coordinator, length time.Duration, until time.Time) api.Traffic {
+	t.Helper()
+	traffic, ok := c.Traffic([]string{"mail"}, length, until)
+	if !ok {
+		t.Fatalf("Traffic of %v until %v has no answer", length, until)
+	}
+	return traffic
+}
+
+func TestTheFiguresOfThePageAreThoseOfTheSLAReport(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, began := fillDays(t)
+		account := onlySLA(t, c, 2000, time.January)
+
+		all := readTraffic(t, c, 90*day, time.Time{})
+		mail := all.Directions["mail"]
+		wantEqual(t, "count of the test messages", mail.Mail, account.Count)
+		wantEqual(t, "downtime", mail.Uptime.Down, time.Duration(account.Down)*time.Minute)
+		wantEqual(t, "monitored time", mail.Uptime.Watched, time.Duration(account.Minutes-account.Unknown)*time.Minute)
+		wantEqual(t, "downtime in the report, in minutes", account.Down, 30)
+		if !all.IsEarliest || began.Sub(all.From) > time.Hour {
+			t.Errorf("90 days of a monitor that began at %v are drawn from %v", began, all.From)
+		}
+
+		// These two hours end in the middle of the outage.
+		part := readTraffic(t, c, 2*time.Hour, began.Add(2010*time.Minute))
+		mail = part.Directions["mail"]
+		wantEqual(t, "downtime in two hours", mail.Uptime.Down, 10*time.Minute)
+		wantEqual(t, "test messages in two hours", mail.Mail, api.Mail{Sent: 360, OnTime: 330, Failed: 30})
+		wantEqual(t, "bars of eu in two hours", len(mail.Lanes["eu"].Bars), 120)
+		wantEqual(t, "the two hours are the earliest", part.IsEarliest, false)
+	})
+}
+
+func TestAMessageIsFoundByItsServiceTimeAndID(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, _ := fillDays(t)
+		newest, _ := c.NewestMail(12)
+		if len(newest["mail"]) != 12 {
+			t.Fatalf("NewestMail(12) = %+v, want twelve messages of the route", newest)
+		}
+
+		last := newest["mail"][11]
+		m, err := c.Message(last.Service, last.Sent, last.ID)
+		if err != nil {
+			t.Fatal(err)
+		}
+		wantEqual(t, "delivery time of the newest message", m.Latency, 3*time.Second)
+		wantEqual(t, "usual delivery time", m.Usual, 3*time.Second)
+		wantEqual(t, "a message without its signed entry is thinned", m.IsThinned, true)
+		wantEqual(t, "time from the message before it", m.Sent.Sub(m.Earlier.Sent), time.Minute)
+		wantEqual(t, "it has no later one", m.Later.Sent.IsZero(), true)
+
+		for name, wrong := range map[string]api.Canary{
+			"service": {Service: "other", Sent: last.Sent, ID: last.ID},
+			"time":    {Service: last.Service, Sent: last.Sent.Add(-time.Minute), ID: last.ID},
+			"ID":      {Service: last.Service, Sent: last.Sent},
+		} {
+			if _, err := c.Message(wrong.Service, wrong.Sent, wrong.ID); !errors.Is(err, api.ErrNotFound) {
+				t.Errorf("Message with another %s: got the error %v, want %v", name, err, api.ErrNotFound)
+			}
+		}
+	})
+}
+
+func TestTheFiguresOutlastTheMessages(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, began := fillDays(t)
+		before := readTraffic(t, c, day, began.Add(2*day)).Directions["mail"]
+
+		time.Sleep(Keep)
+		if err := c.cfg.History.Prune(t.Context(), began.Add(3*day), began, func(string) []history.Period { return nil }); err != nil {
+			t.Fatal(err)
+		}
+		after := readTraffic(t, c, day, began.Add(2*day))
+		wantEqual(t, "the page knows that messages are deleted", after.IsPruned, true)
+		wantEqual(t, "lanes", len(after.Directions["mail"].Lanes), 0)
+		wantEqual(t, "count", after.Directions["mail"].Mail, before.Mail)
+		wantEqual(t, "uptime", after.Directions["mail"].Uptime, before.Uptime)
+	})
+}
+
+// Viewers take turns at the history, so they get at most one core. None waits for more than a second.
+func TestViewersReadTheHistoryOneAtATime(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, began := fillDays(t)
+		hang := make(chan struct{})
+		go readInTurn(c, func() (bool, error) { <-hang; return true, nil })()
+		synctest.Wait()
+
+		asked := time.Now()
+		_, hasTraffic := c.Traffic([]string{"mail"}, day, began.Add(day))
+		_, hasNewest := c.NewestMail(12)
+		_, err := c.Message("mail", began, probes.ID{})
+		if hasTraffic || hasNewest || !errors.Is(err, api.ErrUnavailable) {
+			t.Errorf("beside a reading that hangs: got %v, %v and %v, want no answers", hasTraffic, hasNewest, err)
+		}
+		wantEqual(t, "time that three viewers wait", time.Since(asked), 3*time.Second)
+
+		close(hang)
+		synctest.Wait()
+		readTraffic(t, c, day, began.Add(day))
+	})
+}

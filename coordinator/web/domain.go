@@ -1,0 +1,292 @@
+package web
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"mailquorum/internal/api"
+	"mailquorum/internal/duration"
+	"mailquorum/internal/instant"
+	"mailquorum/internal/wording"
+)
+
+// domainPart is what only the page of one domain has.
+type domainPart struct {
+	Name     string
+	Warnings string // unless the top of the page has them
+	Paths    []domainPath
+
+	View       viewedTime
+	Traffic    api.Traffic
+	IsRead     bool // the history has answered; otherwise the lanes are empty
+	Axis       timeAxis
+	Directions []direction // the failing ones first
+	Events     []event     // oldest first
+	MoreEvents int         // how many earlier ones are left out
+	Legend     legend
+	Chart      *latencyChart
+}
+
+// direction is one service on its domain's page.
+type direction struct {
+	api.Service
+	look
+	Title     string
+	Figures   []figure
+	Chart     lanesChart
+	Agreement string // how many regions see its trouble; "" if it has none
+}
+
+// figure is a number with its label. Note and Tone may be empty.
+type figure struct{ Label, Value, Note, Tone string }
+
+// regionSight is what a region sees of a service now.
+type regionSight struct {
+	api.Region
+	look
+	Condition string // the first word of Text
+}
+
+// HasStage reports whether the region's vote names the stage at which its mail fails.
+func (g regionSight) HasStage() bool { return g.Fresh && g.Vote.Stage != 0 && g.Tone != "back" }
+
+// HasDetails reports whether there is more to say than Condition.
+func (g regionSight) HasDetails() bool { return g.Text != g.Condition || g.HasStage() || g.Reply != "" }
+
+// event is an incident or an episode in the list below the lanes.
+type event struct {
+	api.Range
+	Class       string // of its band
+	When        string
+	Title, Link string // Link may be empty
+	Text        string
+}
+
+// maxEvents is how many events a page lists below the lanes.
+const maxEvents = 6
+
+// describeDomain reads and draws the time that the view asks for.
+func (s *server) describeDomain(f frame, st api.Status, d api.Domain, view viewedTime) *domainPart {
+	view.Domain = d.Name
+	view = view.with(cmp.Or(view.period, defaultPeriod(d)), view.At)
+	part := &domainPart{Name: d.Name, Paths: drawCurrentPath(d), View: view}
+
+	part.Traffic, part.IsRead = s.source.Traffic(serviceNames(d.Services), view.Length, view.until())
+	if !part.IsRead {
+		end := cmp.Or(view.until(), f.Now)
+		part.Traffic = api.Traffic{Range: api.Range{From: end.Add(-view.Length), To: end}}
+	}
+
+	incidents := s.listIncidentsIn(st, d, part.Traffic.Range)
+	drawer := newLaneDrawer(f, part.Traffic, listAlerts(incidents))
+	if part.Traffic.Length() > periods[0].Length {
+		drawer.zoom = func(slot api.Range) string {
+			return view.with(shortestPeriod(slot.Length()), slot.From.Add(slot.Length()/2)).Link()
+		}
+	}
+	part.Axis = drawer.timeAxis
+
+	rank := map[bool]int{true: -1}
+	failingFirst := func(a, b api.Service) int { return rank[a.IsFailing()] - rank[b.IsFailing()] }
+	for _, v := range slices.SortedStableFunc(slices.Values(d.Services), failingFirst) {
+		part.addDirection(drawer, v, incidents, st.Starting)
+	}
+
+	var lines []series
+	var spans []api.Span
+	for _, v := range d.Services {
+		t := part.Traffic.Directions[v.Name]
+		lines = append(lines, series{name: nameLine(v), samples: t.Samples, median: t.Median, p95: t.P95})
+		for _, span := range t.Spans {
+			spans = append(spans, span.Span)
+		}
+	}
+	part.Chart = drawLatency(part.Axis, lines, spans)
+
+	events := listEvents(incidents, drawer.episodes, f.Now)
+	part.MoreEvents = max(0, len(events)-maxEvents)
+	part.Events = events[part.MoreEvents:]
+	return part
+}
+
+// listIncidentsIn returns the domain's part of the incidents that overlap a range.
+func (s *server) listIncidentsIn(st api.Status, d api.Domain, r api.Range) (own []api.Incident) {
+	a := audience{status: st, domain: d.Name, days: s.source.Days(serviceNames(d.Services))}
+	for _, in := range s.source.Incidents() {
+		if !r.Overlaps(api.Range{From: in.Onset, To: cmp.Or(in.Closed, st.Now)}) {
+			continue
+		}
+		if in = a.withInferred(in); slices.ContainsFunc(in.Services, a.has) {
+			own = append(own, st.WithRecovery(a.reduceForAdministrator(in)))
+		}
+	}
+	return own
+}
+
+func listAlerts(incidents []api.Incident) (times []time.Time) {
+	for _, in := range incidents {
+		times = append(times, in.AlertTimes()...)
+	}
+	return times
+}
+
+// addDirection adds a service. While the coordinator starts, it may not have heard a region that does report.
+func (p *domainPart) addDirection(drawer *laneDrawer, v api.Service, incidents []api.Incident, isStarting bool) {
+	t := p.Traffic.Directions[v.Name]
+	d := direction{Service: v, look: look{toneOf(v), wording.StateLabel(v)}, Title: nameLine(v)}
+	d.Figures = p.listFigures(v, t)
+	d.Agreement = describeAgreement(v)
+
+	var regions []string
+	for _, g := range v.Regions {
+		regions = append(regions, g.Name)
+	}
+	own := slices.DeleteFunc(slices.Clone(incidents), func(in api.Incident) bool { return !v.IsAffectedBy(in) })
+	d.Chart = drawer.draw(t, regions, listAlerts(own), p.View.Now)
+
+	for i, g := range v.Regions {
+		sight := look{sightTones[v.SightOf(g)], wording.RegionSight(v, g)}
+		condition := string(v.ConditionIn(g))
+		if isStarting && !g.Fresh {
+			sight.Text = condition
+		}
+		d.Chart.Lanes[i].Sight = &regionSight{Region: g, look: sight, Condition: condition}
+	}
+	p.Legend.add(d.Chart, t.Slot)
+	p.Directions = append(p.Directions, d)
+}
+
+// listFigures returns the figures of a direction in the viewed time. It leaves out those that are not known.
+func (p *domainPart) listFigures(v api.Service, t api.DirectionTraffic) (figures []figure) {
+	toneIf := map[bool]string{true: "down"}
+	if percent, isKnown := t.Uptime.Percent(); isKnown {
+		f := figure{Label: "uptime", Value: wording.Percentage(percent), Tone: toneIf[t.Uptime.Down > 0]}
+		f.Note = wording.UnknownTime(t.Uptime.Unknown, t.Uptime.Watched+t.Uptime.Unknown)
+		if t.Uptime.Down > 0 {
+			f.Note = strings.TrimSuffix(duration.Format(t.Uptime.Down, duration.Short)+" down, "+f.Note, ", ")
+		}
+		figures = append(figures, f)
+	}
+
+	for _, count := range wording.CountFates(t.Mail) {
+		isRareFailure := count.Fate == api.FateFailed || count.Fate == api.FateLost
+		isShown := count.Fate == api.FateMissing || isRareFailure && count.N > 0
+		if isShown && t.Mail.Counted() > 0 {
+			value := fmt.Sprintf("%d of %d", count.N, t.Mail.Counted())
+			figures = append(figures, figure{Label: wording.FateWord(count.Fate), Value: value, Tone: toneIf[count.N > 0]})
+		}
+	}
+
+	switch {
+	case t.Usual > 0:
+		figures = append(figures, figure{Label: "usually takes", Value: formatLatency(t.Usual)})
+	case v.Usual > 0 && p.View.IsLive(): // the period has too few test messages
+		figures = append(figures, figure{Label: "usually takes", Value: formatLatency(v.Usual)})
+	case t.Median > 0:
+		figures = append(figures, figure{Label: "median time", Value: formatLatency(t.Median)})
+	}
+
+	switch last := instant.Max(t.LastArrival, v.LastArrival); {
+	case p.View.IsLive() && !last.IsZero():
+		figures = append(figures, figure{Label: "last arrival", Value: formatAge(last, p.View.Now) + " ago"})
+	case !t.LastArrival.IsZero():
+		figures = append(figures, figure{Label: "last arrival", Value: formatClock(t.LastArrival, p.View.Now)})
+	}
+	return figures
+}
+
+// describeAgreement says how many regions see a service's trouble, or returns "" if it has none.
+func describeAgreement(v api.Service) string {
+	seeing := 0
+	for _, g := range v.Regions {
+		if sight := v.SightOf(g); sight == api.SightDown || sight == api.SightSlow {
+			seeing++
+		}
+	}
+
+	switch {
+	case v.N < 2, seeing == 0 && !v.IsFailing():
+		return ""
+	case seeing == 1:
+		return fmt.Sprintf("1 of %d regions sees it now, and %d must agree.", v.N, v.Quorum)
+	}
+	return fmt.Sprintf("%d of %d regions see it now, and %d must agree.", seeing, v.N, v.Quorum)
+}
+
+// listEvents words the incidents and episodes, oldest first.
+func listEvents(incidents []api.Incident, episodes []episode, now time.Time) (events []event) {
+	for _, in := range incidents {
+		events = append(events, describeIncidentEvent(in, now))
+	}
+
+	for _, e := range episodes {
+		text := event{Range: e.Range, Class: "own", When: formatTimes(e.Range, now)}
+		text.Title = "In " + shortNames(e.regions) + ", " + e.reason() + "."
+		switch {
+		case e.Excuse == "":
+			text.Class = "unreadable"
+		case e.hasAlert:
+			text.Text = "That does not count against the provider."
+		default:
+			text.Text = "That does not count against the provider, and no alert was sent."
+		}
+		events = append(events, text)
+	}
+
+	slices.SortStableFunc(events, func(a, b event) int { return a.From.Compare(b.From) })
+	return events
+}
+
+func describeIncidentEvent(in api.Incident, now time.Time) event {
+	e := event{Range: api.Range{From: in.Onset}, Class: "unknown"}
+	e.Title, e.Link = wording.Title(in)+".", "incidents/"+in.ID
+	e.When = "since " + formatClock(in.Onset, now)
+	if in.State != api.IncidentOpen {
+		e.To = cmp.Or(in.Recovering, in.Closed, now)
+		e.When = formatTimes(e.Range, now)
+	}
+
+	if in.IsDelivery() && !in.IsFalseAlarm() {
+		isDown := func(s api.Span) bool { return s.State == api.Down }
+		e.Class = "slow"
+		if in.WorstLevel() == api.LevelOutage || slices.ContainsFunc(in.Spans, isDown) { // it may be only inferred
+			e.Class = "down"
+		}
+		if regions := in.RegionsHit(); len(regions) > 0 {
+			e.Text = "Seen from " + shortNames(regions) + ". "
+		}
+	}
+	e.Text += wording.Capitalize(describeAlerts(in, now)) + "."
+	return e
+}
+
+// legend says what the lanes of a page have, so that it explains nothing else.
+type legend struct {
+	Has  map[string]bool // the shapes of the bars, and "band-" with the classes of the bands
+	Slot time.Duration   // for which the bars of some direction stand; 0: each is one test message
+}
+
+func (l *legend) add(c lanesChart, slot time.Duration) {
+	l.Slot = max(l.Slot, slot)
+	for _, lane := range c.Lanes {
+		l.addBars(lane.Bars)
+		for _, b := range lane.Bands {
+			l.Has["band-"+b.Class] = true
+		}
+	}
+}
+
+func (l *legend) addBars(bars []messageBar) {
+	if l.Has == nil {
+		l.Has = map[string]bool{}
+	}
+	for _, b := range bars {
+		l.Has[b.Shape] = true
+	}
+}
+
+// nameLine names a service where its domain is known.
+func nameLine(v api.Service) string { return cmp.Or(wording.MailName(v.Direction()), v.Name) }
