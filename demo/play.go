@@ -16,6 +16,7 @@ import (
 	"sync"
 	"time"
 
+	"mailquorum/coordinator/web"
 	"mailquorum/tests/cluster"
 )
 
@@ -63,6 +64,7 @@ func (c clock) runStory(ctx context.Context, opt options) (err error) {
 	url := "http://" + listener.Addr().String()
 	fmt.Printf("The real monitor watches simulated mail servers, on a clock that runs %d times faster.\n", speed)
 	fmt.Printf("Nothing leaves this host. The status page is at %s\n", url)
+	fmt.Printf("Its forms ask for a login: the name is %s, and the password is %s.\n", loginName, loginPassword)
 
 	err = c.play(ctx, s)
 	switch {
@@ -160,12 +162,35 @@ func (s *story) act(a cluster.Action) error {
 func (s *story) servePage(rw http.ResponseWriter, r *http.Request) {
 	if h := s.pageHost.Load(); h != nil {
 		if page := h.Parts().Handler; page != nil {
-			page.ServeHTTP(rw, r)
+			withLogin(page).ServeHTTP(rw, r)
 			return
 		}
 	}
 	rw.Header().Set("Refresh", "2")
 	http.Error(rw, "The regions are joining. This page will reload.", http.StatusServiceUnavailable)
+}
+
+// The login for the demo's forms.
+const (
+	loginName     = "demo"
+	loginPassword = "demo"
+)
+
+// withLogin switches the forms on. Unlike a real login it protects only them, so that the pages and the commands can be
+// tried without it. The API keeps asking for its token.
+func withLogin(page http.Handler) http.Handler {
+	return http.HandlerFunc(func(rw http.ResponseWriter, r *http.Request) {
+		name, password, _ := r.BasicAuth()
+		switch {
+		case strings.HasPrefix(r.URL.Path, "/api/"):
+			page.ServeHTTP(rw, r)
+		case strings.HasPrefix(r.URL.Path, "/act/") && (name != loginName || password != loginPassword):
+			rw.Header().Set("WWW-Authenticate", `Basic realm="mailquorum demo"`)
+			http.Error(rw, "Log in as "+loginName+", with the password "+loginPassword+".", http.StatusUnauthorized)
+		default:
+			page.ServeHTTP(rw, web.WithUser(r, loginName))
+		}
+	})
 }
 
 // maxRequest is the most bytes that the demo reads of a request's body.
