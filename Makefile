@@ -182,8 +182,9 @@ CUTS ?= 1000
 powercut: ## check the journals after CUTS (1000) simulated power cuts, and fill the nodes' disks (Linux and root, for mounts); SEED=N repeats a run
 	$(GO) test -count=1 -timeout 0 -v -run '^(TestPowerCut|TestFullDisk)$$' ./tests/crash -cuts $(CUTS) -seed $(or $(SEED),0) -full
 
-bench: ## print the cost of 100 domains (Linux; some minutes of CPU), then that of three idle hosts and of a test message, and the speed of each part
+bench: ## print the cost of 100 domains and of their pages (Linux; some minutes of CPU), then that of three idle hosts and of a test message, and the speed of each part
 	$(GO) test -count=1 -timeout 0 -v -run '^TestCost$$' ./tests/cluster -cost 100
+	$(GO) test -count=1 -timeout 0 -v -run '^TestCostOfPages$$' ./tests/cluster -cost 100
 	$(GO) test -run '^$$' -timeout 0 -bench . -benchmem ./...
 
 NODES ?= 10,50,100
@@ -195,7 +196,7 @@ bench-mesh: ## measure the speed and cost of spreading reports among NODES with 
 	$(GO) test -run TestViews -timeout 0 -v ./internal/cluster/mesh/ -mesh.doc $(CURDIR)/docs/mesh.md -mesh.views 10,30 -mesh.watch 10m
 
 VIEWERS ?= 5000
-bench-crowd: integration-install ## have VIEWERS (5000) watch the public view through nginx, while an outage is alerted (Debian and root)
+bench-crowd: integration-install ## have VIEWERS (5000) watch the public view through nginx, and 20 the status page, while an outage is alerted (Debian and root)
 	$(LAB)/install.sh nginx-light
 	$(REAL) -run '^TestCrowd$$' -viewers $(VIEWERS)
 

@@ -45,13 +45,35 @@ const (
 	pageRegion     = "eu-west" // its status page is read
 )
 
-// TestBrowser has Chromium read the pages of a whole cluster; browser/pages.mjs has the story and
+// scene is a cluster, and the script that looks at it.
+type scene struct {
+	script, file string
+	start        string // in December 2026, UTC
+}
+
+var scenes = map[string]scene{
+	"route":  {"pages.mjs", browserFile, "15 02:48"},
+	"domain": {"pages.mjs", pathFile, "15 02:48"},
+	"many":   {"pages.mjs", CustomersFile(12), "15 02:48"},
+
+	"readme": {"lanes.mjs", ReadmeFile, "15 07:50"},
+	"one":    {"lanes.mjs", File[:strings.Index(File, "  us-east:")], "15 09:00"},
+	"nine":   {"lanes.mjs", File + MoreRegions + "  af-south: {}\n  ap-northeast: {}\n  ca-central: {}\n  me-south: {}\n", "15 09:00"},
+	"yesterday": {"lanes.mjs", edited(ReadmeFile,
+		"domains:\n", "  c001: {username: c001@c001.test, smtp: mail.tenant.test, imap: mail.tenant.test}\ndomains:\n",
+		"destinations:", "  c001.test: {account: c001}\ndestinations:"), "14 13:00"},
+}
+
+// TestBrowser has Chromium read the pages of a whole cluster; the scripts in browser/ have the stories and
 // the checks. The cluster runs in virtual time, which passes only when the script asks. A slow
 // browser therefore cannot change what the pages say.
 func TestBrowser(t *testing.T) {
-	t.Run("route", func(t *testing.T) { readInBrowser(t, "route", browserFile) })
-	t.Run("domain", func(t *testing.T) { readInBrowser(t, "domain", pathFile) })
-	t.Run("many", func(t *testing.T) { readInBrowser(t, "many", CustomersFile(12)) })
+	for name, s := range scenes {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			readInBrowser(t, name, s)
+		})
+	}
 }
 
 // bridge carries real HTTP requests into a bubble. Waiting for one stops the bubble's clock, since the
@@ -124,12 +146,14 @@ func (b *bridge) serve(h http.Handler) {
 	}
 }
 
-func readInBrowser(t *testing.T, scene, file string) {
+func readInBrowser(t *testing.T, name string, s scene) {
+	start, err := time.Parse("2006-01-02 15:04", "2026-12-"+s.start)
+	must(t, err)
 	bridge := newBridge()
-	wait := bridge.startScript(t, "browser/pages.mjs", "http://"+bridge.listen(t, ""), scene, *screenshots)
+	wait := bridge.startScript(t, "browser/"+s.script, "http://"+bridge.listen(t, ""), name, *screenshots)
 	synctest.Test(t, func(t *testing.T) {
-		time.Sleep(time.Until(time.Date(2026, 12, 15, 2, 48, 0, 0, time.UTC)))
-		w, err := NewWorld(Options{Dir: t.TempDir(), File: file, Transit: time.Second, Version: "demo", Buttons: Buttons()})
+		time.Sleep(time.Until(start))
+		w, err := NewWorld(Options{Dir: t.TempDir(), File: s.file, Transit: time.Second, Version: "demo", Buttons: Buttons()})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -154,10 +178,19 @@ func scriptHandler(t *testing.T, w *World) http.Handler {
 		web.Handler(severalServices{first.Coordinator}, web.Options{}).ServeHTTP(rw, httptest.NewRequest("GET", "/", nil))
 	})
 	for name, do := range map[string]func(string) error{
-		"seed":    func(string) error { return seedHistory(w) },
-		"isolate": func(region string) error { w.Hosts[region].SetDown(true); return nil },
-		"wait":    func(s string) error { d, err := time.ParseDuration(s); time.Sleep(d); return err },
-		"mode":    func(s string) error { m, err := mailsim.ParseMode(s); w.Outside1.Set(m); return err },
+		"seed":      func(string) error { return seedHistory(w) },
+		"isolate":   func(region string) error { w.Hosts[region].SetDown(true); return nil },
+		"wait":      func(s string) error { d, err := time.ParseDuration(s); time.Sleep(d); return err },
+		"until":     sleepUntil,
+		"mode":      func(s string) error { m, err := mailsim.ParseMode(s); w.Outside1.Set(m); return err },
+		"delay-one": func(s string) error { return delayOneMessage(w, s) },
+		"tenant":    func(s string) error { m, err := mailsim.ParseMode(s); w.Tenant.Set(m, mailsim.Out); return err },
+		"drain": func(s string) error {
+			d, err := time.ParseDuration(s)
+			w.Gateway.Drain(mailsim.OldestFirst(d))
+			w.Gateway.Set(mailsim.Normal)
+			return err
+		},
 	} {
 		mux.HandleFunc("POST /test/"+name+"/{argument...}", func(_ http.ResponseWriter, r *http.Request) {
 			if err := do(r.PathValue("argument")); err != nil {
@@ -167,6 +200,24 @@ func scriptHandler(t *testing.T, w *World) http.Handler {
 		})
 	}
 	return mux
+}
+
+// sleepUntil waits until the clock next shows a time such as "14:10", in UTC.
+func sleepUntil(clock string) error {
+	next, _, err := api.ParseSpan(clock, "", "1m", time.Now().UTC())
+	time.Sleep(time.Until(next))
+	return err
+}
+
+// delayOneMessage has the gateway keep the next inbound message for a time such as "100s".
+func delayOneMessage(w *World, delay string) error {
+	mode, err := mailsim.ParseMode("late " + delay)
+	w.Gateway.Set(mode, mailsim.In)
+	for kept := 0; kept < 3; kept = min(w.Gateway.Queue(), 1) * (kept + 1) { // other mail stays for a second
+		time.Sleep(time.Second)
+	}
+	w.Gateway.Set(mailsim.Normal, mailsim.In)
+	return err
 }
 
 // severalServices makes up a second, healthy service with one region, to test the layout.

@@ -114,7 +114,7 @@ func (b *bubble) measureHealth() {
 	b.quiet()
 
 	b.printRow("healthy: metric series", b.countSeries(), 20000, "series")
-	b.printRow("healthy: status page on the wire", float64(b.requestPage("/", "gzip").Len())/1e3, 30, "kB")
+	b.printRow("healthy: status page on the wire", float64(b.requestPage("/", "gzip").Len())/1e3, 60, "kB")
 }
 
 func (b *bubble) measureOutage() {
@@ -128,7 +128,7 @@ func (b *bubble) measureOutage() {
 	b.measureSpan("all mail is held, 24th hour", 4*time.Minute, 10, 0)
 
 	b.printRow("24th hour: metric series", b.countSeries(), 20000, "series")
-	b.printRow("24th hour: status page on the wire", float64(b.requestPage("/", "gzip").Len())/1e3, 30, "kB")
+	b.printRow("24th hour: status page on the wire", float64(b.requestPage("/", "gzip").Len())/1e3, 60, "kB")
 }
 
 // measurePages prints the CPU time of each page and report about the open incident.
@@ -205,8 +205,8 @@ func (s sample) repeat(later time.Duration, outcome probes.Outcome) (batch histo
 	return batch, nil
 }
 
-// skipOutage stops the nodes until then, or up to a turn longer. It fills that time in their journals and histories with copies of
-// the last turn, and starts them again.
+// skipOutage stops the nodes until then, or up to a turn longer. It fills that time in their journals and histories
+// with copies of the last turn, and starts them again.
 func (b *bubble) skipOutage(until time.Time) {
 	samples := b.takeSamples()
 	turns := time.Until(until)/turn + 1

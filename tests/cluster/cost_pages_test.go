@@ -1,0 +1,85 @@
+//go:build !race && linux
+
+package cluster
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"testing"
+	"time"
+
+	"mailquorum/coordinator/records/history"
+	"mailquorum/internal/roster"
+	"mailquorum/probes"
+	"mailquorum/tests/fake/mailsim"
+)
+
+// TestCostOfPages prints what the status pages of a host with a month of history cost, in health and in an outage. Like
+// TestCost it is a benchmark that needs virtual time, and it does not fail if a figure misses its aim.
+func TestCostOfPages(t *testing.T) {
+	if *costDomains == 0 {
+		t.Skip("make bench runs it")
+	}
+
+	inWorld(t, CustomersFile(*costDomains), func(b *bubble) {
+		fmt.Printf("| one viewer, %d domains and a month | measured | aim | load average |\n|---|---|---|---|\n", *costDomains)
+		b.must(b.StartCluster(b.Context()))
+		b.printRow("test messages in the history", float64(b.addPast(b.Hosts[measured], 30*day)), 0, "messages")
+		time.Sleep(2 * time.Minute)
+
+		domain := "/?domain=" + CustomerDomain(*costDomains/2)
+		paths := []string{"/", "/?period=90d", domain, domain + "&period=2h", domain + "&period=7d", domain + "&period=90d"}
+		b.printRow("the first page ever, which measures the month", b.cpuTime(func() { b.requestPage("/", "gzip") }).Seconds(), 0, "CPU-seconds")
+		message := "/" + messageLink.FindString(b.requestPage("/", "identity").String())
+		time.Sleep(16 * time.Minute) // until each reading has expired
+		b.measureViews("healthy", append(paths, message))
+
+		b.Gateway.Set(mailsim.Hold)
+		b.awaitAlert(b.Pager, 1)
+		time.Sleep(3 * time.Minute)
+		b.measureViews("outage", append(paths, "/incidents/delivery/acme/1"))
+	})
+}
+
+// measureViews prints the CPU time of each page when it reads the history, and when it shares that reading.
+func (b *bubble) measureViews(state string, paths []string) {
+	for _, path := range paths {
+		var size int
+		view := func() { size = b.requestPage(path, "gzip").Len() }
+		first, shared := b.cpuTime(view), b.cpuTime(view)
+
+		what := fmt.Sprintf("%s: `%.40s`", state, path)
+		b.printRow(what, 1000*first.Seconds(), 1000, "CPU-ms")
+		b.printRow(what+", again", 1000*shared.Seconds(), 1000, "CPU-ms")
+		b.printRow(what+", on the wire", float64(size)/1e3, 60, "kB")
+	}
+}
+
+// addPast fills a host's history with the scheduled test messages of some time before now, and returns their number.
+// All have arrived, and their details are gone.
+func (b *bubble) addPast(h *Host, length time.Duration) (messages int) {
+	ro := b.roster()
+	random := rand.New(rand.NewPCG(1, 1))
+	now := time.Now()
+
+	for _, s := range ro.Services {
+		batch := history.Batch{Node: "past"}
+		for n, age := 0, s.Interval+time.Duration(random.Int64N(int64(s.Interval))); age < length; n, age = n+1, age+s.Interval {
+			e := history.Entry{Node: roster.Node{Name: batch.Node, Region: ro.Regions[n%len(ro.Regions)].Name}}
+			e.Canary = probes.Canary{
+				ID:      probes.NewID(),
+				Service: s.Name,
+				Route:   s.Routes[n/len(ro.Regions)%len(s.Routes)].Name,
+				Outcome: probes.Delivered,
+				Sent:    now.Add(-age),
+				Latency: 2*time.Second + time.Duration(random.Int64N(4e9)),
+			}
+			batch.Entries = append(batch.Entries, e)
+		}
+
+		b.must(h.Parts().History.Take(batch, now))
+		messages += len(batch.Entries)
+	}
+	b.must(h.Parts().History.Summarize())
+	return messages
+}
