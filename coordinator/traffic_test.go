@@ -57,6 +57,10 @@ func TestTheFiguresOfThePageAreThoseOfTheSLAReport(t *testing.T) {
 		wantEqual(t, "test messages in two hours", mail.Mail, api.Mail{Sent: 360, OnTime: 330, Failed: 30})
 		wantEqual(t, "bars of eu in two hours", len(mail.Lanes["eu"].Bars), 120)
 		wantEqual(t, "the two hours are the earliest", part.IsEarliest, false)
+
+		before := readTraffic(t, c, day, began.Add(-day))
+		wantEqual(t, "length of a day before the history", before.Length(), day)
+		wantEqual(t, "its uptime", before.Directions["mail"].Uptime, api.Uptime{})
 	})
 }
 
@@ -105,6 +109,19 @@ func TestTheFiguresOutlastTheMessages(t *testing.T) {
 		wantEqual(t, "lanes", len(after.Directions["mail"].Lanes), 0)
 		wantEqual(t, "count", after.Directions["mail"].Mail, before.Mail)
 		wantEqual(t, "uptime", after.Directions["mail"].Uptime, before.Uptime)
+	})
+}
+
+// A ticket may stay open for weeks after its test messages have stopped failing.
+func TestTheLanesOfAnIncidentEndSoonAfterItsTrouble(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, began := fillDays(t)
+		in := api.Incident{ID: "route/provider/1", Subject: "route/provider", Services: []string{"mail"}}
+		in.Onset, in.MailUntil = began.Add(2000*time.Minute), began.Add(2030*time.Minute)
+
+		traffic, _ := c.IncidentTraffic(in)
+		wantEqual(t, "time that is drawn", traffic.Length(), 50*time.Minute)
+		wantEqual(t, "bars of eu", len(traffic.Directions[""].Lanes["eu"].Bars), 50)
 	})
 }
 

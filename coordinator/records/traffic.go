@@ -37,7 +37,7 @@ func (rs *Records) ReadTraffic(services []string, r api.Range) (api.Traffic, err
 	}
 
 	t := api.Traffic{Range: r, IsEarliest: !first.Before(r.From), Directions: map[string]api.DirectionTraffic{}}
-	if t.IsEarliest {
+	if isOverBeforeFirst := first.Equal(r.To) && time.Since(r.To) > minDrawn; t.IsEarliest && !isOverBeforeFirst {
 		lead := r.To.Sub(first) / 100 // leaves room for the first bar
 		t.From = instant.Max(r.From, instant.Min(first.Add(-lead), r.To.Add(-minDrawn)))
 	}
@@ -90,13 +90,17 @@ func incidentsOf(service string, all []api.Incident) (own []api.Incident) {
 }
 
 // ReadIncidentTraffic returns the lanes of an incident's services by their direction, from a little before its onset
-// until a little after its close. Of a very large incident it reads only the beginning, as a report does.
+// until a little after its trouble. Of a very large incident it reads only the beginning, as a report does.
 func (rs *Records) ReadIncidentTraffic(in api.Incident) (api.Traffic, error) {
 	now := time.Now()
 	t := api.Traffic{IsCut: in.Mail.Sent > MaxDetailed, Directions: map[string]api.DirectionTraffic{}}
-	end := cmp.Or(in.Closed, now)
-	if t.IsCut {
-		end = detailedUntil(in)
+	if in.Level == api.LevelContent { // the history of a service has only its plain test messages
+		return t, nil
+	}
+
+	end := cmp.Or(detailedUntil(in), in.Closed, now)
+	if in.IsDelivery() && !t.IsCut {
+		end = instant.Max(end, cmp.Or(in.Recovering, in.Closed, now))
 	}
 	margin := max(minMargin, end.Sub(in.Onset)/8)
 	t.From, t.To = in.Onset.Add(-margin), instant.Min(end.Add(margin), now)

@@ -25,7 +25,7 @@ type domainPart struct {
 	Axis       timeAxis
 	Directions []direction // the failing ones first
 	Events     []event     // oldest first
-	MoreEvents int         // how many earlier ones are left out
+	MoreEvents int         // how many are left out
 	Legend     legend
 	Chart      *latencyChart
 }
@@ -66,7 +66,7 @@ type event struct {
 }
 
 // maxEvents is how many events a page lists below the lanes.
-const maxEvents = 6
+const maxEvents = 8
 
 // describeDomain reads and draws the time that the view asks for.
 func (s *server) describeDomain(f frame, st api.Status, d api.Domain, view viewedTime) *domainPart {
@@ -106,9 +106,7 @@ func (s *server) describeDomain(f frame, st api.Status, d api.Domain, view viewe
 	}
 	part.Chart = drawLatency(part.Axis, lines, spans)
 
-	events := listEvents(incidents, drawer.episodes, f.Now)
-	part.MoreEvents = max(0, len(events)-maxEvents)
-	part.Events = events[part.MoreEvents:]
+	part.addEvents(incidents, drawer.episodes)
 	return part
 }
 
@@ -133,6 +131,11 @@ func listAlerts(incidents []api.Incident) (times []time.Time) {
 	return times
 }
 
+// listAlertsAbout returns the times of an incident's alerts, without those from before it reached a service.
+func listAlertsAbout(in api.Incident, service string) []time.Time {
+	return slices.DeleteFunc(in.AlertTimes(), in.FiguresOf(service).Start.After)
+}
+
 // addDirection adds a service. While the coordinator starts, it may not have heard a region that does report.
 func (p *domainPart) addDirection(drawer *laneDrawer, v api.Service, incidents []api.Incident, isStarting bool) {
 	t := p.Traffic.Directions[v.Name]
@@ -144,8 +147,13 @@ func (p *domainPart) addDirection(drawer *laneDrawer, v api.Service, incidents [
 	for _, g := range v.Regions {
 		regions = append(regions, g.Name)
 	}
-	own := slices.DeleteFunc(slices.Clone(incidents), func(in api.Incident) bool { return !v.IsAffectedBy(in) })
-	d.Chart = drawer.draw(t, regions, listAlerts(own), p.View.Now)
+	var alerts []time.Time
+	for _, in := range incidents {
+		if v.IsAffectedBy(in) {
+			alerts = append(alerts, listAlertsAbout(in, v.Name)...)
+		}
+	}
+	d.Chart = drawer.draw(t, regions, alerts, p.View.Now)
 
 	for i, g := range v.Regions {
 		sight := look{sightTones[v.SightOf(g)], wording.RegionSight(v, g)}
@@ -178,6 +186,10 @@ func (p *domainPart) listFigures(v api.Service, t api.DirectionTraffic) (figures
 			value := fmt.Sprintf("%d of %d", count.N, t.Mail.Counted())
 			figures = append(figures, figure{Label: wording.FateWord(count.Fate), Value: value, Tone: toneIf[count.N > 0]})
 		}
+	}
+
+	if t.NoResult > 0 {
+		figures = append(figures, figure{Label: "no result yet", Value: fmt.Sprint(t.NoResult, " more")})
 	}
 
 	switch {
@@ -216,28 +228,46 @@ func describeAgreement(v api.Service) string {
 	return fmt.Sprintf("%d of %d regions see it now, and %d must agree.", seeing, v.N, v.Quorum)
 }
 
-// listEvents words the incidents and episodes, oldest first.
-func listEvents(incidents []api.Incident, episodes []episode, now time.Time) (events []event) {
+// addEvents lists the incidents, which must be sorted as Source.Incidents has them, and then the newest episodes, as
+// far as there is room.
+func (p *domainPart) addEvents(incidents []api.Incident, episodes []episode) {
+	var events []event
 	for _, in := range incidents {
-		events = append(events, describeIncidentEvent(in, now))
+		events = append(events, describeIncidentEvent(in, p.View.Now))
+	}
+	for _, e := range slices.Backward(episodes) {
+		events = append(events, describeEpisode(e, p.Traffic.Range, p.View.Now))
 	}
 
-	for _, e := range episodes {
-		text := event{Range: e.Range, Class: "own", When: formatTimes(e.Range, now)}
-		text.Title = "In " + shortNames(e.regions) + ", " + e.reason() + "."
-		switch {
-		case e.Excuse == "":
-			text.Class = "unreadable"
-		case e.hasAlert:
-			text.Text = "That does not count against the provider."
-		default:
-			text.Text = "That does not count against the provider, and no alert was sent."
-		}
-		events = append(events, text)
+	p.MoreEvents = max(0, len(events)-maxEvents)
+	p.Events = events[:len(events)-p.MoreEvents]
+	slices.SortStableFunc(p.Events, func(a, b event) int { return a.From.Compare(b.From) })
+}
+
+// describeEpisode words an episode. It may go on beyond the time that is shown.
+func describeEpisode(e episode, shown api.Range, now time.Time) event {
+	text := event{Range: e.Range, Class: "own", Title: "In " + shortNames(e.regions) + ", " + e.reason() + "."}
+	switch hasBegun, goesOn := !e.From.After(shown.From), shown.To.Sub(e.To) < time.Minute; {
+	case hasBegun && goesOn:
+		text.When = "throughout"
+	case hasBegun:
+		text.When = "until " + formatClock(e.To, now)
+	case goesOn:
+		text.When = "since " + formatClock(e.From, now)
+	default:
+		text.When = formatTimes(e.Range, now)
 	}
 
-	slices.SortStableFunc(events, func(a, b event) int { return a.From.Compare(b.From) })
-	return events
+	switch {
+	case e.Excuse == "":
+		text.Class = "unreadable"
+		text.Text = "Messages that were delivered meanwhile show as arrived once it can be read again."
+	case e.hasAlert:
+		text.Text = "The monitor counts that as its own trouble, not the provider's."
+	default:
+		text.Text = "The monitor counts that as its own trouble, not the provider's, so no alert was sent."
+	}
+	return text
 }
 
 func describeIncidentEvent(in api.Incident, now time.Time) event {
@@ -265,7 +295,7 @@ func describeIncidentEvent(in api.Incident, now time.Time) event {
 
 // legend says what the lanes of a page have, so that it explains nothing else.
 type legend struct {
-	Has  map[string]bool // the shapes of the bars, and "band-" with the classes of the bands
+	Has  map[string]bool // the shapes of the bars, "alert", and "band-" with the classes of the bands
 	Slot time.Duration   // for which the bars of some direction stand; 0: each is one test message
 }
 
@@ -276,6 +306,7 @@ func (l *legend) add(c lanesChart, slot time.Duration) {
 		for _, b := range lane.Bands {
 			l.Has["band-"+b.Class] = true
 		}
+		l.Has["alert"] = l.Has["alert"] || len(lane.Alerts) > 0
 	}
 }
 

@@ -88,11 +88,12 @@ func (p *incidentPage) addLanes(in api.Incident, t api.Traffic) {
 			_, direction := in.DomainOfService(service)
 			return direction != d
 		})
-		for _, span := range in.SpansOf(own.Longest().Service) {
+		longest := own.Longest().Service
+		for _, span := range in.SpansOf(longest) {
 			traffic.Spans = append(traffic.Spans, api.IncidentSpan{Span: span})
 		}
 
-		chart := drawer.draw(traffic, nil, in.AlertTimes(), p.Now)
+		chart := drawer.draw(traffic, nil, listAlertsAbout(in, longest), p.Now)
 		p.Legend.add(chart, traffic.Slot)
 		p.Directions = append(p.Directions, incidentDirection{cmp.Or(wording.MailName(d), own.ServiceNames()), chart})
 	}

@@ -53,7 +53,9 @@ type messageBar struct {
 // Top returns the space above the bar, in percent.
 func (b messageBar) Top() int { return 100 - b.Height }
 
-func (b messageBar) isTrouble() bool { return b.Shape != "ok" && b.Shape != "open" && b.Shape != "unknown" }
+func (b messageBar) isTrouble() bool {
+	return b.Shape != "ok" && b.Shape != "open" && b.Shape != "unknown"
+}
 
 // fateShapes names the symbol of each fate.
 var fateShapes = map[api.Fate]string{
@@ -112,7 +114,7 @@ type laneDrawer struct {
 	root     string
 	episodes []episode            // the gaps of all directions
 	hostGaps map[string][]api.Gap // by region: those of any direction that stop all of its mail
-	labelled map[string]bool      // the labels that an earlier direction has
+	labelled map[time.Time]bool   // the alerts and episodes that an earlier direction names
 
 	// zoom returns the link of a slot that has several test messages. If it is nil, the slot leads to its worst.
 	zoom func(slot api.Range) string
@@ -125,7 +127,7 @@ func newLaneDrawer(f frame, t api.Traffic, alerts []time.Time) *laneDrawer {
 		root:     f.Root,
 		episodes: findEpisodes(t, alerts),
 		hostGaps: findHostGaps(t),
-		labelled: map[string]bool{},
+		labelled: map[time.Time]bool{},
 	}
 }
 
@@ -165,7 +167,7 @@ func (d *laneDrawer) draw(t api.DirectionTraffic, regions []string, alerts []tim
 	for _, at := range alerts {
 		if (api.Range{From: d.From, To: d.To}).Contains(at) {
 			alertPositions = append(alertPositions, d.position(at))
-			d.addLabel(&c, d.position(at), "alert "+formatClock(at, now))
+			d.addLabel(&c, at, d.position(at), "alert "+formatClock(at, now))
 		}
 	}
 
@@ -179,22 +181,22 @@ func (d *laneDrawer) draw(t api.DirectionTraffic, regions []string, alerts []tim
 			e := findEpisode(d.episodes, g)
 			b := d.drawGap(g, e, now)
 			l.Bands = append(l.Bands, b)
-			d.addLabel(&c, b.X+b.Width/2, e.label())
+			d.addLabel(&c, e.From, b.X+b.Width/2, e.label())
 		}
 		c.Lanes = append(c.Lanes, l)
 	}
 	return c
 }
 
-// addLabel adds a label, unless an earlier direction has it, or there is no room for it.
-func (d *laneDrawer) addLabel(c *lanesChart, at float64, text string) {
+// addLabel names what began at some time, unless an earlier direction does, or there is no room at its position.
+func (d *laneDrawer) addLabel(c *lanesChart, began time.Time, at float64, text string) {
 	const halfLetter = 0.55 // in percent of a lane on a laptop; phones show no labels
 	reach := func(text string) float64 { return halfLetter * float64(len(text)+2) }
 	at = math.Round(min(max(at, reach(text)), 105-reach(text))*10) / 10
 
 	collides := func(other tick) bool { return math.Abs(other.At-at) < reach(other.Label)+reach(text) }
-	if !d.labelled[text] && !slices.ContainsFunc(c.Labels, collides) {
-		d.labelled[text] = true
+	if !d.labelled[began] && !slices.ContainsFunc(c.Labels, collides) {
+		d.labelled[began] = true
 		c.Labels = append(c.Labels, tick{at, text})
 	}
 }
@@ -209,6 +211,9 @@ func (d *laneDrawer) drawSpan(s api.Span, now time.Time) band {
 		b.Class, b.Title = "slow", "degraded"
 	}
 
+	if s.IsUnreadable {
+		b.Title += ", because the mailbox could not be read"
+	}
 	if s.IsInferred {
 		b.Title += ", as the test messages of other domains show"
 	}

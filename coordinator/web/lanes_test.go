@@ -103,7 +103,7 @@ func TestAWrongURLSaysWhatToWrite(t *testing.T) {
 	}{
 		"/?period=week":         {400, "write 2h, 1d, 7d or 90d"},
 		"/?at=yesterday":        {400, "such as 2026-11-21T10:00"},
-		"/?at=2027-01-01T00:00": {400, "a time in the past"},
+		"/?at=2027-01-01T00:00": {400, "in the future: write a time before 10:00 UTC"},
 		"/?at=0001-01-01T00:00": {400, "such as 2026-11-21T10:00"},
 		"/?period=<b>":          {400, "write 2h"},
 
@@ -132,10 +132,10 @@ func TestARegionsOwnTroubleIsInItsLaneAlone(t *testing.T) {
 	const hatched = `class="band-own" x="25%" width="25%"`
 	wantTexts(t, "lane of eu", findFirst(t, f, "/", `(?s)messages of eu"(.*?)\n</svg>`), []string{hatched})
 	wantTexts(t, "lane of us", findFirst(t, f, "/", `(?s)messages of us"(.*?)\n</svg>`), nil, "band-own")
-	wantPage(t, f, "/", "08:30 to 09:00 In eu, the region&#39;s own network failed", "and no alert was sent", "network: no alert")
+	wantPage(t, f, "/", "08:30 to 09:00 In eu, the region&#39;s own network failed", "so no alert was sent", "network: no alert")
 
 	// The monitor may wake somebody because it cannot test.
-	f.status.Incidents[0].Alerted = now.Add(-70 * time.Minute)
+	f.status.Incidents[0].Onset, f.status.Incidents[0].Alerted = gap.From, now.Add(-70*time.Minute)
 	_, page, _ := get(t, Handler(f, Options{}), "/")
 	wantTexts(t, "page with an alert during the gap", page, []string{"alert 08:50", `class="alert" x1="41.7%"`}, "no alert")
 }

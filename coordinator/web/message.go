@@ -159,7 +159,7 @@ func describeRefusal(c probes.Canary) string {
 	case c.Reply.Code >= 400:
 		return "At the step " + step + ", the server answered: " + c.Reply.String()
 	}
-	return "It could not be sent, because the step " + step + " failed: " + cmp.Or(c.Error, c.Reply.String())
+	return "It could not be handed to the server. The error was: " + cmp.Or(c.Error, c.Reply.String())
 }
 
 // facts is a table that leaves out what is not known.

@@ -80,7 +80,7 @@ func TestTheMessagePageSaysWhatHappenedAndWhy(t *testing.T) {
 				c := fail(m, api.FateFailed, probes.Failed, probes.StageConnect)
 				c.Reply, c.Error = probes.Reply{}, "connection refused"
 			},
-			[]string{"the step connection failed: connection refused", "Errorconnection refused"},
+			[]string{"The error was: connection refused", "Errorconnection refused"},
 		},
 		"bounced": {
 			func(m *api.Message) {

@@ -27,11 +27,19 @@ type frame struct {
 	Buttons     []Button
 	Root        string // precedes each link: see rootOf
 	User        string // who is logged in; "": nobody
+
+	query string // of the page's own URL
 }
+
+// Reload returns the content of the tag that reloads a page without JavaScript. It names the page's URL, because a
+// browser would only scroll if that had a fragment.
+func (f frame) Reload() string { return "30; url=?" + f.query }
 
 // newFrame returns the frame of a private page, without its title.
 func newFrame(r *http.Request, st api.Status) frame {
-	return frame{Site: "mailquorum", Now: st.Now, Root: rootOf(r), User: userOf(r), Done: confirmForm(r, st)}
+	f := frame{Site: "mailquorum", Now: st.Now, Root: rootOf(r), User: userOf(r), Done: confirmForm(r, st)}
+	f.query = r.URL.Query().Encode()
+	return f
 }
 
 // answer is a panel at the top of a page, which says in a sentence how mail is doing.

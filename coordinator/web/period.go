@@ -80,9 +80,14 @@ func parseViewedTime(r *http.Request, now time.Time) (viewedTime, error) {
 	}
 	var isValid bool
 	v.At, isValid = api.ParseDate(at, now.Location())
-	if !isValid || v.At.After(now) || v.At.Unix() < 0 {
-		return v, fmt.Errorf("%w: at=%s: write a time in the past, such as %s. The monitor's time zone is %s",
-			api.ErrInvalid, at, now.Add(-roster.Day).Format(inputLayout), now.Location())
+	example := now.Add(-roster.Day).Format(inputLayout)
+	switch {
+	case !isValid || v.At.Unix() < 0:
+		return v, fmt.Errorf("%w: at=%s: write a date and a time such as %s. The monitor's time zone is %s",
+			api.ErrInvalid, at, example, now.Location())
+	case v.At.After(now):
+		return v, fmt.Errorf("%w: at=%s is in the future: write a time before %s, such as %s",
+			api.ErrInvalid, at, now.Format("15:04 MST"), example)
 	}
 	return v, nil
 }

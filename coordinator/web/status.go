@@ -131,7 +131,7 @@ func (s *server) showStatus(w http.ResponseWriter, r *http.Request) error {
 	p.Answers = s.answerStatus(p.frame, st, domains)
 	p.Title = p.Answers[0].Headline
 	p.Tone = p.Answers[0].Tone
-	p.Refresh = 2
+	p.Refresh = min(max(2, len(domains)/25), 10) // the page of many domains is large
 	p.Buttons = s.Buttons
 	p.addCallouts(r, domains)
 

@@ -207,6 +207,18 @@ func (s *spSummary) addIncident(v publicView, p publicIncident) {
 
 	in := s.newIncident(v, p.ID, p.Headline, status, p.services, p.Updates)
 	in.Link += "#" + p.ID
+
+	status = "investigating" // each update has the status of its own time
+	for i, u := range slices.Backward(p.Updates) {
+		switch u.what {
+		case api.EventRecovering:
+			status = "monitoring"
+		case api.EventReopened:
+			status = "investigating"
+		}
+		in.Updates[i].Status = status
+	}
+
 	in.Impact = indicatorOf(in.Components)
 	switch {
 	case in.Impact == "none":

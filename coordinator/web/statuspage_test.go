@@ -90,6 +90,19 @@ func TestStatuspageTellsAnOutage(t *testing.T) {
 	wantTexts(t, "its status", status, []string{`"time_zone":"UTC"`, `"description":"Email works."`}, "components")
 }
 
+func TestEachUpdateKeepsTheStatusOfItsTime(t *testing.T) {
+	f := domainOutage(1)
+	in := &f.status.Incidents[0]
+	in.State, in.Recovering = api.IncidentRecovering, f.status.Now.Add(time.Minute)
+	in.Timeline = append(in.Timeline, api.Event{At: in.Recovering, What: api.EventRecovering})
+
+	got := ""
+	for _, u := range readSummary(t, f, "/").Incidents[0].Updates {
+		got += u.Status + " "
+	}
+	wantEqual(t, "statuses of the recovery, the confirmation and the onset", got, "monitoring investigating investigating ")
+}
+
 func TestStatuspageHasAnAnnouncement(t *testing.T) {
 	f := domainOutage(1)
 	f.status.Incidents, f.status.Services[2].State = nil, api.Up

@@ -68,7 +68,7 @@ func (w *waterfall) addFailure(m api.Message, now time.Time) {
 	case isBounce(c):
 		w.add("until the bounce came", "", c.Resolved.Sub(c.AttemptStart()))
 	case isOfSubmission:
-		w.add(step, "this step failed", c.Resolved.Sub(c.AttemptStart()))
+		w.add(step, "this step failed, and took until the monitor gave up", c.Resolved.Sub(c.AttemptStart()))
 	default:
 		return
 	}

@@ -46,6 +46,7 @@ type DirectionTraffic struct {
 	// The rest leaves out the follow-ups, which are sent because something has failed.
 	Uptime      Uptime
 	Mail        Mail          // as in SLA.Count, but without the messages that are still under way
+	NoResult    int           // how many of those have been under way for longer than the default deadline
 	Samples     []Sample      // oldest first
 	Median, P95 time.Duration // of the delivery times, by nearest rank; 0 if no message has arrived
 	Usual       time.Duration // the median apart from incidents, or 0 until ten such messages have arrived

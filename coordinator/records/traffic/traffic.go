@@ -12,6 +12,7 @@ import (
 	"mailquorum/coordinator/records/downtime"
 	"mailquorum/internal/api"
 	"mailquorum/internal/instant"
+	"mailquorum/internal/roster"
 )
 
 // Service is what the history has of one service in a range of time.
@@ -74,6 +75,9 @@ func (s Service) Summarize(r api.Range, spans []downtime.Span, interval time.Dur
 		case isUnderWay(c) && t.Mail.Awaited > 0:
 			t.Mail.Awaited--
 			t.Mail.Sent--
+			if s.Watch.Now.Sub(c.Sent) > roster.DefaultDeadline { // its region is silent, or cannot read the mailbox
+				t.NoResult++
+			}
 		}
 	}
 
@@ -127,33 +131,40 @@ func listTrouble(spans []downtime.Span) (trouble []api.IncidentSpan) {
 // with the median delivery time, at the time when that very message was sent, so a delay never shows before its cause.
 // An empty sample marks a step in which messages failed and none arrived, and a pause of more than three intervals.
 func Samples(canaries []downtime.Canary, step, interval time.Duration) (samples []api.Sample) {
-	canaries = slices.DeleteFunc(slices.Clone(canaries), func(c downtime.Canary) bool {
-		return !isScheduled(c) || isUnderWay(c)
-	})
-
-	var previous time.Time // when the last canary of the step before was sent
-	for len(canaries) > 0 {
-		first := canaries[0].Sent
-		if !previous.IsZero() && first.Sub(previous) > step+3*interval {
-			samples = append(samples, api.Sample{At: previous})
+	var ofStep []api.Sample
+	for _, c := range canaries {
+		if !isScheduled(c) || isUnderWay(c) {
+			continue
 		}
 
-		var arrived []api.Sample
-		end := first.Truncate(step).Add(step)
-		for ; len(canaries) > 0 && canaries[0].Sent.Before(end); canaries = canaries[1:] {
-			c := canaries[0]
-			previous = c.Sent
-			if c.Outcome.HasArrived() {
-				arrived = append(arrived, api.Sample{At: c.Sent, Latency: max(c.Latency, time.Millisecond)})
+		if n := len(ofStep); n > 0 && !c.Sent.Truncate(step).Equal(ofStep[0].At.Truncate(step)) {
+			previous := ofStep[n-1].At
+			samples = append(samples, medianSample(ofStep))
+			ofStep = ofStep[:0]
+			if c.Sent.Sub(previous) > step+3*interval {
+				samples = append(samples, api.Sample{At: previous})
 			}
 		}
 
-		median := api.Sample{At: first}
-		if len(arrived) > 0 {
-			slices.SortStableFunc(arrived, func(a, b api.Sample) int { return cmp.Compare(a.Latency, b.Latency) })
-			median = arrived[len(arrived)/2]
+		sample := api.Sample{At: c.Sent}
+		if c.Outcome.HasArrived() {
+			sample.Latency = max(c.Latency, time.Millisecond)
 		}
-		samples = append(samples, median)
+		ofStep = append(ofStep, sample)
+	}
+
+	if len(ofStep) > 0 {
+		samples = append(samples, medianSample(ofStep))
 	}
 	return samples
+}
+
+// medianSample returns the median of the samples that have a latency, or else the first. It sorts its argument.
+func medianSample(all []api.Sample) api.Sample {
+	slices.SortStableFunc(all, func(a, b api.Sample) int { return cmp.Compare(a.Latency, b.Latency) })
+	first := slices.IndexFunc(all, func(s api.Sample) bool { return s.Latency > 0 })
+	if first < 0 {
+		return all[0]
+	}
+	return all[(first+len(all))/2]
 }

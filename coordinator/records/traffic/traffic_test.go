@@ -41,7 +41,8 @@ func serviceOf(canaries ...downtime.Canary) Service {
 
 func TestFiguresLeaveOutFollowUpsAndMessagesUnderWay(t *testing.T) {
 	s := serviceOf(sent(0, onTime, 2), sent(2, onTime, 4), sent(4, late, 90), sent(5, followUp, 0), sent(6, refused, 0),
-		sent(8, cutOff, 0), sent(10, overdue, 0), sent(12, underWay, 0))
+		sent(7, underWay, 0), sent(8, cutOff, 0), sent(10, overdue, 0), sent(12, underWay, 0))
+	s.Watch.Now = at(13)
 	spans := []downtime.Span{
 		{From: at(0), To: at(4), State: downtime.Up},
 		{From: at(4), To: at(5), State: downtime.Degraded},
@@ -60,6 +61,7 @@ func TestFiguresLeaveOutFollowUpsAndMessagesUnderWay(t *testing.T) {
 		},
 		Uptime:      api.Uptime{Watched: 10 * time.Minute, Down: 5 * time.Minute, Unknown: 3 * time.Minute},
 		Mail:        api.Mail{Sent: 5, OnTime: 2, Delayed: 1, Failed: 1, Awaited: 1, SetAside: 1, Longest: 90 * time.Second},
+		NoResult:    1,
 		Median:      4 * time.Second,
 		P95:         90 * time.Second,
 		LastArrival: at(4).Add(90 * time.Second),

@@ -36,7 +36,7 @@ if (scene === "one" || scene === "nine") {
 }
 
 if (scene === "readme") {
-  await read("status-first-minute", "/", /The history begins here/);
+  await read("status-first-minute", "/", /The history has nothing earlier/);
   await command("until/08:25");
   await pressButton("Pull the cable");
   await command("until/08:45");
@@ -127,7 +127,7 @@ assert.match(await readText(desktop), /to 15:05 UTC/);
 
 // The figures of all that the monitor has seen are those of the SLA report.
 await read("status-day", "/?domain=example.test&period=1d", /a bar is the worst of/);
-await read("status-all", "/?domain=example.test&period=90d", /The history begins here/);
+await read("status-all", "/?domain=example.test&period=90d", /The history has nothing earlier/);
 for (const { service, count: mail, minutes, unknown, down } of await readJSON("/api/v1/sla/2026-12?domain=example.test")) {
   const figures = await readFigures(`[id='service-${service}']`);
   const counted = mail.sent - mail.unknown - mail.awaited; // some may be under way

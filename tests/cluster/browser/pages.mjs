@@ -54,7 +54,7 @@ await read("route-ok", "/", /^Mail is working/, /usually takes [\d.]+ s/, /100 %
 assert.equal(await count(desktop, ".lane"), 5);
 assert.equal(await phone.evaluate(() => getComputedStyle(document.body).backgroundColor), "rgb(14, 18, 23)");
 await read("status-week", "/?domain=acme-inbound&period=7d", /Tue 8 Dec, 03:0\d to Tue 15 Dec/, /the worst of 2 h/);
-await read("status-90-days", "/?domain=acme-inbound&period=90d", /The history begins here/, /not monitored/);
+await read("status-90-days", "/?domain=acme-inbound&period=90d", /The history has nothing earlier/, /not monitored/);
 await read("status-several-ok", "/several", /^Mail is working/, /office-relay/);
 await read("public-ok", "/public/", /^Email works/, /Mail from outside/, /100 %/);
 
@@ -84,6 +84,13 @@ assert.equal(await plain.evaluate(() => getComputedStyle(document.querySelector(
 assert.deepEqual(await plain.evaluate(findFlaws), []);
 await photograph(plain, "status-print");
 await plain.close();
+
+// Without a script, a page reloads even if its URL has a fragment.
+const reloading = await openDevice({ javaScriptEnabled: false });
+await reloading.goto("/?domain=acme-inbound&period=2h&at=2026-12-14T14:10#lanes");
+await reloading.waitForEvent("load");
+assert.match(await readText(reloading), /Mon 14 Dec, 13:10 to 15:10/);
+await reloading.close();
 await read("status-several", "/several", /^acme-inbound: mail is stuck/, /acme-inbound stuck.*office-relay working/);
 await read("incident-open", incident, ...facts, /The problem begins.*Incident declared.*Alert sent/, /\d+ not arrived/);
 await read("public-outage", "/public/", /^Mail from outside is stuck/, /began 03:0\d/, /Everyone who waits/, /Not known yet/);
