@@ -56,6 +56,10 @@ var customerCases = []struct {
 		c.mx.Condition = verdict.Refused
 		c.in.Mail = api.Mail{Sent: 9, Failed: 9}
 	}},
+	{"the mailbox cannot be read", func(c customerCase) {
+		c.alsoAffect(c.internal)
+		c.mx.Condition, c.internal.Condition, c.in.OnlyUnreadable = verdict.Unreadable, verdict.Unreadable, true
+	}},
 	{"two faults at once", func(c customerCase) {
 		c.alsoAffect(c.out)
 		c.out.Condition = verdict.Refused

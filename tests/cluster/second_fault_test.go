@@ -20,7 +20,7 @@ func TestASecondFaultDoesNotRewriteTheFirst(t *testing.T) {
 		time.Sleep(13 * time.Minute)
 		b.must(b.Tenant.SetIMAPDown(true))
 		time.Sleep(8 * time.Minute)
-		b.wantText("/public/", "Incoming and internal email cannot be read, and outgoing email is stuck.")
+		b.wantText("/public/", "Email cannot be read, and outgoing email is stuck.")
 
 		b.Gateway.Release()
 		time.Sleep(5 * time.Minute)

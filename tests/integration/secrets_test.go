@@ -7,6 +7,7 @@ import (
 	"encoding/hex"
 	"fmt"
 	"net/url"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -123,6 +124,13 @@ func (c *cluster) places() map[string]string {
 				c.Errorf("%s: %v", region, err)
 			}
 			out[region+path] = body
+		}
+		for _, link := range regexp.MustCompile(`/messages/[^"]+`).FindAllString(out[region+"/"], -1) {
+			body, err := c.get(region, link)
+			if err != nil {
+				c.Errorf("%s: %v", region, err)
+			}
+			out[region+link] = body
 		}
 	}
 	return out
