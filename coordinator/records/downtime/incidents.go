@@ -188,16 +188,13 @@ func SpansOf(in api.Incident, service string, spans []Span, now time.Time) (show
 	return shown
 }
 
-var reportedStates = map[State]api.State{
-	Unknown: api.Unknown, Up: api.Up, Degraded: api.Degraded, Losing: api.Degraded, Down: api.Down,
-}
-
-// ForReport returns the span as pages and reports show it, without its service.
+// ForReport returns the span as pages and reports show it, without its service. One that is up gets no State.
 func (s Span) ForReport() api.Span {
+	states := map[State]api.State{Unknown: api.Unknown, Degraded: api.Degraded, Losing: api.Degraded, Down: api.Down}
 	shown := api.Span{
 		From:         s.From,
 		To:           s.To,
-		State:        reportedStates[s.State],
+		State:        states[s.State],
 		Minutes:      s.Minutes(),
 		IsInferred:   s.IsInferred,
 		IsUnreadable: s.IsUnreadable,
@@ -223,15 +220,6 @@ func Days(spans []Span) (days []api.Day) {
 		}
 	}
 	return days
-}
-
-// UptimeOf adds up spans as Days does, but counts all unknown time.
-func UptimeOf(spans []Span) api.Uptime {
-	var all api.Day
-	for _, s := range spans {
-		addToDay(&all, s)
-	}
-	return api.UptimeOf([]api.Day{all})
 }
 
 func addToDay(d *api.Day, s Span) {

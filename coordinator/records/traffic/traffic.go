@@ -57,7 +57,7 @@ func isUnderWay(c downtime.Canary) bool { return c.Outcome.Open() && !c.HasFaile
 func (s Service) Summarize(r api.Range, spans []downtime.Span, interval time.Duration) api.DirectionTraffic {
 	t := DrawLanes(r, s)
 	t.Spans = listTrouble(spans)
-	t.Uptime = downtime.UptimeOf(spans)
+	t.Uptime = addUp(spans)
 	t.Mail = s.Watch.CountScheduled(r.From, r.To)
 	t.Samples = Samples(s.Canaries, SlotOf(r), interval)
 	t.Usual = s.Usual()
@@ -107,6 +107,20 @@ func percentile(sorted []time.Duration, p int) time.Duration {
 		return 0
 	}
 	return sorted[(len(sorted)*p-1)/100]
+}
+
+// addUp returns the minutes of some spans, as an incident's figures count them.
+func addUp(spans []downtime.Span) (u api.Uptime) {
+	for _, s := range spans {
+		shown := s.ForReport()
+		if shown.State == api.Unknown {
+			u.Unknown += shown.Length()
+			continue
+		}
+		u.Watched += shown.Length()
+		u.Down += time.Duration(shown.Down) * time.Minute
+	}
+	return u
 }
 
 // listTrouble returns the spans in which mail was not up. A time in which mail was degraded stays whole, although only
