@@ -9,6 +9,7 @@ import (
 	"net/url"
 	"os"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -142,5 +143,26 @@ func TestEachMessageOfThePagesHasItsOwn(t *testing.T) {
 				b.Errorf("no test message's page says %q:\n%s", want, all)
 			}
 		}
+	})
+}
+
+func TestTheLanesOutlastARebootAndShowIt(t *testing.T) {
+	inBubble(t, ReadmeFile, func(b *bubble) {
+		time.Sleep(10 * time.Minute)
+		before := messageLink.FindAllString(b.askAsAnn(measured, "/", nil), -1)
+
+		b.must(b.Hosts[measured].Stop())
+		time.Sleep(15 * time.Minute)
+		b.Hosts[measured].Start()
+		time.Sleep(5 * time.Minute)
+
+		page := b.askAsAnn(measured, "/", nil)
+		if len(before) == 0 || slices.ContainsFunc(before, func(link string) bool { return !strings.Contains(page, link) }) {
+			b.Errorf("want a bar for each of %v after the reboot:\n%s", before, page)
+		}
+		if n := strings.Count(page, `class="band-own" x=`); n != 3 {
+			b.Errorf("%d times are hatched, want one in the lane of %s in each direction:\n%s", n, measured, b.readText("/"))
+		}
+		b.wantText("/", "In "+measured+", the monitor was not running.", "so no alert was sent")
 	})
 }
