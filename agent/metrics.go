@@ -204,12 +204,12 @@ func (r *route) countOutcome(c probes.Canary) {
 func logOutcome(log *slog.Logger, c probes.Canary) {
 	level := slog.LevelInfo
 	msg := "test message resolved"
-	args := []any{"route", c.Route, "canary", c.ID.String(), "outcome", c.Outcome.String()}
+	args := []any{"route", c.Route, "canary", c.ID.String(), "outcome", c.Outcome.Label()}
 
 	if c.Outcome.HasArrived() {
 		msg = "test message arrived"
 		args = append(args, "latency", c.Latency)
-		if c.Outcome != probes.Late { // a late canary may have been logged as lost
+		if c.Outcome != probes.Late { // a late canary may have been logged as overdue
 			level = slog.LevelDebug
 		} else if server, delay := probes.SlowestHop(c.Hops); server != "" {
 			args = append(args, "longest_at", server, "for", delay) // by the servers' own clocks

@@ -101,7 +101,7 @@ func (r *route) traceTransit(c probes.Canary) {
 
 	span.SetAttributes(r.serverAttributes(c.Server)...)
 	span.SetAttributes(
-		attribute.String("mailquorum.outcome", c.Outcome.String()),
+		attribute.String("mailquorum.outcome", c.Outcome.Label()),
 		attribute.Int("mailquorum.hops", len(c.Hops)),
 		attribute.StringSlice("mailquorum.altered", c.Altered),
 	)
@@ -174,8 +174,8 @@ func (r *route) serverAttributes(peer string) (out []attribute.KeyValue) {
 }
 
 func setSpanError(span trace.Span, outcome probes.Outcome, reply probes.Reply, text string) {
-	span.SetStatus(codes.Error, cmp.Or(text, outcome.String()))
-	span.SetAttributes(attribute.String("error.type", outcome.String()))
+	span.SetStatus(codes.Error, cmp.Or(text, outcome.Label()))
+	span.SetAttributes(attribute.String("error.type", outcome.Label()))
 	if reply.Code != 0 {
 		span.SetAttributes(
 			attribute.Int("mailquorum.reply.code", reply.Code),

@@ -60,7 +60,7 @@ func TestTraceIsExportedBeforeTheOutcomeAndSurvivesARestart(t *testing.T) {
 		w.start()
 		spans := wantSpans(w.has(10*time.Minute, probes.Lost), "connect tls auth envelope data canary overdue transit")
 		root, transit := spans[5], spans[7]
-		w.wantFailedSpan(transit, attribute.String("error.type", "lost"))
+		w.wantFailedSpan(transit, attribute.String("error.type", "overdue"))
 		if took := transit.EndTime.Sub(transit.StartTime); took < 4*time.Minute || transit.Parent.SpanID() != root.SpanContext.SpanID() {
 			t.Errorf("transit took %v, as a child of %v", took, transit.Parent.SpanID())
 		}

@@ -101,7 +101,7 @@ func WriteTranscript(w io.Writer, j *journal.Journal, route, mailbox string) err
 }
 
 func writeFailure(w io.Writer, heading string, f journal.Failure) {
-	what := f.Outcome.String()
+	what := f.Outcome.Label()
 	if f.Stage != probes.StageNone {
 		what += " at stage " + f.Stage.String()
 	}

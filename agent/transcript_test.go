@@ -70,7 +70,7 @@ func TestALostCanaryHasItsDialogue(t *testing.T) {
 		var page string
 		w.within(time.Second, "it is kept", func() bool {
 			_, page = w.get("/debug/transcript/here-mail")
-			return strings.Count(page, "test message "+c.ID.String()+" lost at stage transit") == 2
+			return strings.Count(page, "test message "+c.ID.String()+" overdue at stage transit") == 2
 		})
 		for _, want := range []string{"the message, ", c.QueueID, "not found by a full scan", "UID FETCH"} {
 			if !strings.Contains(page, want) {

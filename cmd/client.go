@@ -102,6 +102,7 @@ func (c client) get(ctx context.Context, path string, into any) (raw []byte, err
 			err = fmt.Errorf("its answer is larger than %d MiB", maxAnswer>>20)
 		}
 		if err == nil && into != nil {
+			raw = api.WithNewNames(raw) // the coordinator may still run release 0.6.0
 			err = json.Unmarshal(raw, into)
 		}
 		return err
@@ -139,7 +140,7 @@ func (c client) getStream(ctx context.Context, path string, read func(body io.Re
 // post sends v as JSON and decodes the answer. The error of a refusal quotes the coordinator. With
 // api.ErrNotSaved, the answer is decoded too.
 func (c client) post(ctx context.Context, path string, v, into any) error {
-	body, err := json.Marshal(v)
+	body, err := api.MarshalStored(v) // which coordinators of all releases understand
 	if err != nil {
 		return err
 	}
@@ -150,7 +151,8 @@ func (c client) post(ctx context.Context, path string, v, into any) error {
 			answered = api.ErrNotSaved
 		}
 		if resp.StatusCode/100 == 2 {
-			return json.NewDecoder(io.LimitReader(resp.Body, maxAnswer)).Decode(into)
+			raw, err := io.ReadAll(io.LimitReader(resp.Body, maxAnswer))
+			return cmp.Or(err, api.UnmarshalStored(raw, into))
 		}
 
 		answered = fmt.Errorf("the coordinator refuses: %s", readRefusal(resp))

@@ -257,7 +257,7 @@ func TestCheckDoesNotCallHeldMailLost(t *testing.T) {
 		const line = "check example.test-from-relay --deadline 5s"
 		h.wantAbsent(h.want(exitFailure, line, "example.test-from-relay  not arrived"), "lost")
 		h.wantAbsent(h.want(2, line+" --output nagios", "not arrived"), "lost")
-		h.want(exitFailure, line+" --output json", `"outcome": "lost"`)
+		h.wantAbsent(h.want(exitFailure, line+" --output json", `"outcome": "overdue"`), "lost")
 	})
 }
 

@@ -5,7 +5,6 @@ import (
 	"cmp"
 	"crypto/rand"
 	"crypto/sha256"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
@@ -82,7 +81,7 @@ func isSignedByMember(ro *roster.Roster, r store.Remark) bool {
 	}
 
 	var signed api.Remark
-	return err == nil && e.Node == r.Signer && json.Unmarshal(e.Body, &signed) == nil && signed.ID == r.ID
+	return err == nil && e.Node == r.Signer && api.UnmarshalStored(e.Body, &signed) == nil && signed.ID == r.ID
 }
 
 // runOut is within what time a removed host's silence or maintenance must end to be left to run out. A host
@@ -300,10 +299,10 @@ func (rs *remarks) encodeRemark(r api.Remark) ([]byte, error) {
 			return nil, errors.New("expected the ID of the announcement, silence or maintenance to end")
 		}
 	default:
-		return nil, fmt.Errorf("kind %q: expected acknowledged, note, responsible, false_alarm, "+
+		return nil, fmt.Errorf("kind %q: expected provider_confirmed, note, responsible, false_alarm, "+
 			"update, announcement, maintenance, silence, end or %s", r.Kind, api.Drill)
 	}
-	return json.Marshal(r)
+	return api.MarshalStored(r)
 }
 
 func errNoService(name string) error {
@@ -363,7 +362,7 @@ func (rs *remarks) checkTarget(now time.Time, r api.Remark) error {
 // receiveRemark saves a remark that was made at another coordinator.
 func (rs *remarks) receiveRemark(e wire.Envelope, raw []byte) (forward bool) {
 	r := store.Remark{Signer: e.Node, Raw: bytes.Clone(raw)}
-	err := json.Unmarshal(e.Body, &r.Remark)
+	err := api.UnmarshalStored(e.Body, &r.Remark)
 	if err == nil {
 		_, err = rs.encodeRemark(r.Remark)
 	}

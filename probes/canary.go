@@ -249,7 +249,16 @@ func AllOutcomes() []Outcome {
 	return all
 }
 
-// String returns the outcome's name as used in logs, metrics, journals and reports.
+// Label returns the outcome's name in logs, traces and the output of commands. It is that of String, but "overdue" for
+// Lost: such a message may still arrive, and only the history can tell, after a week, that it is lost.
+func (o Outcome) Label() string {
+	if o == Lost {
+		return "overdue"
+	}
+	return o.String()
+}
+
+// String returns the outcome's name as it is stored.
 func (o Outcome) String() string {
 	if int(o) < len(outcomeNames) {
 		return outcomeNames[o]
@@ -260,10 +269,10 @@ func (o Outcome) String() string {
 // MarshalText writes the outcome's name.
 func (o Outcome) MarshalText() ([]byte, error) { return []byte(o.String()), nil }
 
-// UnmarshalText reads an outcome's name.
+// UnmarshalText reads an outcome's name or its Label.
 func (o *Outcome) UnmarshalText(b []byte) error {
 	for i, n := range outcomeNames {
-		if n == string(b) {
+		if n == string(b) || Outcome(i).Label() == string(b) {
 			*o = Outcome(i)
 			return nil
 		}

@@ -56,8 +56,8 @@ type Step struct {
 type Result struct {
 	Route     string            `json:"route"`
 	Service   string            `json:"service"`
-	OK        bool              `json:"ok"` // delivered to the inbox in time
-	Outcome   probes.Outcome    `json:"outcome"`
+	OK        bool              `json:"ok"`              // delivered to the inbox in time
+	Outcome   probes.Outcome    `json:"-"`               // WriteJSON writes its Label
 	Stage     probes.Stage      `json:"stage,omitempty"` // where it failed
 	Latency   time.Duration     `json:"latency_ns,omitempty"`
 	Timings   []probes.Timing   `json:"timings"`

@@ -172,10 +172,20 @@ func orDash(d time.Duration) string {
 func WriteJSON(w io.Writer, results []Result, controls []agent.ControlView) (int, error) {
 	enc := json.NewEncoder(w)
 	enc.SetIndent("", "  ")
+
+	type route struct {
+		Result
+		Outcome string `json:"outcome"`
+	}
+	routes := []route{}
+	for _, r := range results {
+		routes = append(routes, route{r, r.Outcome.Label()})
+	}
+
 	return exitCode(results, controls), enc.Encode(struct {
-		Routes   []Result            `json:"routes"`
+		Routes   []route             `json:"routes"`
 		Controls []agent.ControlView `json:"controls,omitempty"`
-	}{results, controls})
+	}{routes, controls})
 }
 
 // WriteNagios writes one line with performance data, and returns the worst route's exit code. Failing
@@ -189,7 +199,7 @@ func WriteNagios(w io.Writer, results []Result, controls []agent.ControlView) in
 			code = c
 		}
 		if c != NagiosOK {
-			text := cmp.Or(r.Error, r.Outcome.String())
+			text := cmp.Or(r.Error, r.Outcome.Label())
 			if r.Hint != "" {
 				text += " (what to do: " + r.Hint + ")"
 			}

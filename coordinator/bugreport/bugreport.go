@@ -236,7 +236,7 @@ func (r *report) describeMessage(row history.Row) string {
 		mail += " past the gateway"
 	}
 
-	result := row.Outcome.String()
+	result := row.Outcome.Label()
 	if row.IsScan {
 		result = "the mailbox could not be read"
 	}

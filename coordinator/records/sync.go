@@ -5,7 +5,6 @@ import (
 	"cmp"
 	"context"
 	"encoding/binary"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"hash/crc32"
@@ -281,7 +280,7 @@ func (s *syncer) listOwnRecords(now time.Time) (map[string]history.Record, error
 var onlyVersion = []byte{1}
 
 func newRecord(key string, v any) history.Record {
-	body, err := json.Marshal(v)
+	body, err := api.MarshalStored(v)
 	if err != nil {
 		panic("coordinator: " + err.Error()) // plain data only
 	}
@@ -327,7 +326,7 @@ func (s *syncer) importRecord(now time.Time, key string, windows *[]store.Remark
 	switch {
 	case strings.HasPrefix(key, incidentPrefix):
 		var in api.Incident
-		isValid := json.Unmarshal(r.Body, &in) == nil && key == incidentPrefix+in.ID && !in.Closed.IsZero()
+		isValid := api.UnmarshalStored(r.Body, &in) == nil && key == incidentPrefix+in.ID && !in.Closed.IsZero()
 		if isValid && s.Store.ReplaceIncident(in) {
 			s.changed(in.Onset)
 		}
@@ -335,7 +334,7 @@ func (s *syncer) importRecord(now time.Time, key string, windows *[]store.Remark
 	case strings.HasPrefix(key, remarkPrefix):
 		var remark store.Remark
 		switch {
-		case json.Unmarshal(r.Body, &remark) != nil || key != remarkPrefix+remark.ID:
+		case api.UnmarshalStored(r.Body, &remark) != nil || key != remarkPrefix+remark.ID:
 		case remark.Until.Before(now):
 			s.Store.Note(store.Change{Remark: &remark})
 		default:

@@ -8,6 +8,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"net/http"
 	"net/url"
 	"regexp"
@@ -223,18 +224,20 @@ func (s *server) postRemark(w http.ResponseWriter, r *http.Request) error {
 		return nil
 	}
 
+	body, err := io.ReadAll(http.MaxBytesReader(w, r.Body, maxRemark))
+	if _, isTooLong := errors.AsType[*http.MaxBytesError](err); isTooLong {
+		return fmt.Errorf("%w: the request is too large: shorten the text to well under %d bytes", api.ErrInvalid, maxRemark)
+	}
+
 	var remark api.Remark
-	d := json.NewDecoder(http.MaxBytesReader(w, r.Body, maxRemark))
+	d := json.NewDecoder(bytes.NewReader(api.WithNewNames(body))) // the command line uses the names of release 0.6.0
 	d.DisallowUnknownFields()
-	if err := d.Decode(&remark); err != nil {
-		if _, isTooLong := errors.AsType[*http.MaxBytesError](err); isTooLong {
-			return fmt.Errorf("%w: the request is too large: shorten the text to well under %d bytes", api.ErrInvalid, maxRemark)
-		}
+	if err := cmp.Or(err, d.Decode(&remark)); err != nil {
 		return fmt.Errorf("%w: decoding the remark: %w", api.ErrInvalid, err)
 	}
 
 	remark.Author = cmp.Or(user, remark.Author)
-	remark, err := s.Write.Remark(remark)
+	remark, err = s.Write.Remark(remark)
 	if errors.Is(err, api.ErrNotSaved) {
 		w.Header().Set("Content-Type", jsonType)
 		w.WriteHeader(http.StatusAccepted)

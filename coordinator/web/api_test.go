@@ -29,6 +29,7 @@ func (s shelf) Report(id, _ string) (api.Report, error) {
 				Suspicions: []api.Suspicion{{Service: "mail"}},
 				Services:   []string{"mail <b>"},
 				State:      "open",
+				Level:      api.LevelOutage,
 			},
 		}, nil
 	case "broken":

@@ -74,15 +74,15 @@ func TestFormsConfirmWhatTheyDid(t *testing.T) {
 		"kind=silence&services=d0.test&for=1h": "The silence was saved. " +
 			"No alerts are sent for d0.test from 10:00 UTC until 11:00 UTC",
 		"kind=maintenance&services=d0.test&for=1h": "The maintenance was saved.",
-		"kind=end&of=x":                   "was ended",
-		"kind=acknowledged&withdraws=yes": "confirmation was withdrawn",
-		"kind=acknowledged":               "confirmation was recorded",
-		"kind=note&text=x":                "note was added",
-		"kind=update&text=x":              "was published",
-		"kind=update&text=x&of=u":         "was corrected",
-		"kind=update&of=u":                "update was withdrawn",
-		"kind=responsible&provider=acme":  "decision was recorded",
-		"kind=responsible&provider=":      "responsible provider was withdrawn",
+		"kind=end&of=x":                         "was ended",
+		"kind=provider_confirmed&withdraws=yes": "confirmation was withdrawn",
+		"kind=provider_confirmed":               "confirmation was recorded",
+		"kind=note&text=x":                      "note was added",
+		"kind=update&text=x":                    "was published",
+		"kind=update&text=x&of=u":               "was corrected",
+		"kind=update&of=u":                      "update was withdrawn",
+		"kind=responsible&provider=acme":        "decision was recorded",
+		"kind=responsible&provider=":            "responsible provider was withdrawn",
 	} {
 		t.Run(body, func(t *testing.T) {
 			next := strings.TrimPrefix(post(h, "ann", actPath, body).Header().Get("Location"), "../../..")
@@ -112,7 +112,7 @@ func TestFormsMakeRemarksOfTheUser(t *testing.T) {
 			api.Remark{Kind: api.Note, Incident: id, Text: "a"}},
 		{actPath, "kind=note&text=a%0D%0Ab", "../../../incidents/" + id,
 			api.Remark{Kind: api.Note, Incident: id, Text: "a\nb"}},
-		{actPath, "kind=acknowledged&at=09:45", "../../../incidents/" + id, api.Remark{
+		{actPath, "kind=provider_confirmed&at=09:45", "../../../incidents/" + id, api.Remark{
 			Kind:     api.ProviderConfirmed,
 			Incident: id,
 			At:       now.Add(-15 * time.Minute),
@@ -162,7 +162,7 @@ func TestFormsMakeRemarksOfTheUser(t *testing.T) {
 func TestWritesNeedALoginAndOurOwnSite(t *testing.T) {
 	h, taken := writable()
 	for path, body := range map[string]string{
-		actPath:           "kind=answered",
+		actPath:           "kind=alert_acknowledged",
 		"/act/":           "kind=silence&for=1h",
 		"/api/v1/remarks": `{"kind": "end"}`,
 	} {
@@ -188,7 +188,7 @@ func TestWritesNeedALoginAndOurOwnSite(t *testing.T) {
 		t.Errorf("remarks of refused requests = %+v, want none", *taken)
 	}
 
-	post(h, "ann", actPath, "kind=answered", "Sec-Fetch-Site", "same-origin")
+	post(h, "ann", actPath, "kind=alert_acknowledged", "Sec-Fetch-Site", "same-origin")
 	wantEqual(t, "remarks after a request with a login from our own site", len(*taken), 1)
 }
 

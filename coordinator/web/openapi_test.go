@@ -4,10 +4,14 @@ import (
 	"encoding"
 	"encoding/json"
 	"flag"
+	"fmt"
 	"net/http"
 	"net/http/httptest"
 	"os"
+	"path/filepath"
 	"reflect"
+	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -16,6 +20,10 @@ import (
 	"github.com/invopop/jsonschema"
 
 	"mailquorum/internal/api"
+	"mailquorum/internal/decision/verdict"
+	"mailquorum/internal/decision/vote"
+	"mailquorum/internal/roster"
+	"mailquorum/probes"
 )
 
 var update = flag.Bool("update", false, "write openapi.json and the golden files")
@@ -32,16 +40,84 @@ func whole() (Source, Options) {
 	}
 }
 
+// listEnums returns the values of each type that has only a few. It reads them from the source, so that none is forgotten.
+func listEnums(t *testing.T) map[reflect.Type][]any {
+	enums := map[reflect.Type][]any{}
+	for _, v := range []any{
+		api.State(""), api.Fate(""), api.IncidentState(""), api.Level(""), api.Effect(""), api.Extent(""), api.Attempt(""),
+		api.NoticeKind(""), verdict.Condition(""), roster.Direction(""), roster.ProviderKind(""),
+	} {
+		typ := reflect.TypeOf(v)
+		enums[typ] = readConstants(t, typ.PkgPath(), typ.Name())
+	}
+
+	enums[reflect.TypeFor[probes.Excuse]()] = readConstants(t, "mailquorum/internal/decision/excuse", "probes.Excuse")
+	enums[reflect.TypeFor[probes.Outcome]()] = listNames[probes.Outcome]()
+	enums[reflect.TypeFor[probes.Stage]()] = listNames[probes.Stage]()
+	enums[reflect.TypeFor[vote.Opinion]()] = listNames[vote.Opinion]()
+	enums[reflect.TypeFor[vote.Reason]()] = listNames[vote.Reason]()
+	return enums
+}
+
+// readConstants returns the values of a package's string constants of one type, but not the empty one.
+func readConstants(t *testing.T, pkg, typ string) (values []any) {
+	t.Helper()
+	files, _ := filepath.Glob(strings.Replace(pkg, "mailquorum", "../..", 1) + "/*.go")
+	constant := regexp.MustCompile(`(?m)^\t\w+ +` + typ + ` += "([^"]+)"`)
+	for _, file := range files {
+		source, err := os.ReadFile(file)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, m := range constant.FindAllSubmatch(source, -1) {
+			values = append(values, string(m[1]))
+		}
+	}
+
+	if values == nil {
+		t.Fatalf("%s has no constants of the type %s", pkg, typ)
+	}
+	return values
+}
+
+// listNames returns the names of a numbered type. A number without one is written as "stage(9)".
+func listNames[T interface {
+	~uint8
+	fmt.Stringer
+}]() (names []any) {
+	for v := T(0); !strings.Contains(v.String(), "("); v++ {
+		if v.String() != "" {
+			names = append(names, v.String())
+		}
+	}
+	return names
+}
+
+// addEnums lists the values of the fields that are plain strings in Go.
+func addEnums(t *testing.T, schemas map[string]any) {
+	const sla = "mailquorum/coordinator/records/sla"
+	for field, values := range map[[2]string]any{
+		{"Remark", "kind"}: api.RemarkKinds,
+		{"Run", "state"}:   readConstants(t, sla, "Class"),
+		{"SLA", "verdict"}: readConstants(t, sla, "Verdict"),
+	} {
+		properties := schemas[field[0]].(map[string]any)["properties"].(map[string]any)
+		properties[field[1]].(map[string]any)["enum"] = values
+	}
+}
+
 // describe makes the OpenAPI document out of the endpoints and their types.
 func describe(t *testing.T) []byte {
 	t.Helper()
-	schemas := map[string]any{}
+	schemas, enums := map[string]any{}, listEnums(t)
 	text := reflect.TypeFor[encoding.TextMarshaler]()
 	reflector := &jsonschema.Reflector{Anonymous: true, AllowAdditionalProperties: true,
 		Mapper: func(x reflect.Type) *jsonschema.Schema {
 			switch {
 			case x == reflect.TypeFor[time.Time]():
 				return &jsonschema.Schema{Type: "string", Format: "date-time"}
+			case enums[x] != nil:
+				return &jsonschema.Schema{Type: "string", Enum: enums[x]}
 			case x.Implements(text):
 				return &jsonschema.Schema{Type: "string"}
 			}
@@ -122,6 +198,7 @@ func describe(t *testing.T) []byte {
 		}
 		paths[path] = map[string]any{strings.ToLower(e.method): op}
 	}
+	addEnums(t, schemas)
 	b, err := json.MarshalIndent(map[string]any{"openapi": "3.1.0", "paths": paths,
 		"info": map[string]any{
 			"title":   "mailquorum coordinator",
@@ -178,6 +255,7 @@ func TestOpenAPI(t *testing.T) {
 type schema struct {
 	Ref        string `json:"$ref"`
 	Type       string
+	Enum       []string
 	Properties map[string]schema
 	Items      *schema
 }
@@ -206,6 +284,9 @@ func holds(t *testing.T, path string, all map[string]schema, s schema, v any) {
 		}
 	case string:
 		kind = "string"
+		if s.Enum != nil && !slices.Contains(s.Enum, v) {
+			t.Errorf("%s in the answer = %q, want one of %q as in openapi.json", path, v, s.Enum)
+		}
 	case bool:
 		kind = "boolean"
 	case float64:

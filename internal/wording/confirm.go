@@ -20,7 +20,7 @@ const (
 	decisionWithdrawn = "undecided"
 	announcementEnded = "announcement-ended"
 	markWithdrawn     = "unmarked"
-	timeWithdrawn     = "unacknowledged"
+	timeWithdrawn     = "unconfirmed"
 )
 
 // NotSaved is the key in Confirmations for any remark that is in effect, but not on the disk yet.

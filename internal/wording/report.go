@@ -368,7 +368,9 @@ func ReportMilestone(e api.Event) string {
 	switch e.What {
 	case api.ProviderConfirmed:
 		return "Confirmed " + e.Text
-	case api.Acknowledged, api.Note, api.Update:
+	case api.Acknowledged:
+		return strings.TrimSpace("Alert acknowledged " + e.Text)
+	case api.Note, api.Update:
 		return strings.TrimSuffix(Capitalize(string(e.What))+": "+e.Text, ": ")
 	}
 	return cmp.Or(e.Text, Capitalize(string(e.What)))

@@ -3,7 +3,6 @@
 package cluster
 
 import (
-	"encoding/json"
 	"fmt"
 	"log/slog"
 	"os"
@@ -167,7 +166,7 @@ func (b *bubble) listStore(st *store.Store, say func(table, line string)) {
 		say("incident", describeIncident(in))
 	}
 	for _, r := range st.ListRemarks() {
-		fields, err := json.Marshal(r.Remark)
+		fields, err := api.MarshalStored(r.Remark)
 		b.must(err)
 		say("remark", fmt.Sprint(r.Signer, " ", len(r.Raw), " ", string(fields)))
 	}

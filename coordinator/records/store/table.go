@@ -98,7 +98,7 @@ type anyTable interface {
 func (t *table[K, V]) decode(e entry) error {
 	var id K
 	var row V
-	if err := errors.Join(json.Unmarshal([]byte(e.id), &id), json.Unmarshal([]byte(e.body), &row)); err != nil {
+	if err := errors.Join(json.Unmarshal([]byte(e.id), &id), api.UnmarshalStored([]byte(e.body), &row)); err != nil {
 		return err
 	}
 	t.load(id, row)
@@ -119,7 +119,7 @@ func (t *table[K, V]) beginWrite(kind string) (entries []entry, skipped error) {
 		key, _ := json.Marshal(id) // strings and integers cannot fail
 		e := entry{kind: kind, id: string(key)}
 		if row, ok := t.rows[id]; ok {
-			body, err := json.Marshal(row)
+			body, err := api.MarshalStored(row)
 			if err != nil {
 				skipped = errors.Join(skipped, fmt.Errorf("%s %s: %w", kind, key, err))
 				continue

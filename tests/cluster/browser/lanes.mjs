@@ -130,7 +130,7 @@ await read("status-day", "/?domain=example.test&period=1d", /a bar is the worst 
 await read("status-all", "/?domain=example.test&period=90d", /The history has nothing earlier/);
 for (const { service, count: mail, minutes, unknown, down } of await readJSON("/api/v1/sla/2026-12?domain=example.test")) {
   const figures = await readFigures(`[id='service-${service}']`);
-  const counted = mail.sent - mail.unknown - mail.awaited; // some may be under way
+  const counted = mail.sent - mail.unknown - mail.pending; // some may be under way
   assert.equal(figures["not arrived"], `${mail.missing} of ${counted}`, service);
   assert.equal(figures.refused, mail.failed ? `${mail.failed} of ${counted}` : undefined, service);
 

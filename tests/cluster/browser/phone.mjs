@@ -68,7 +68,7 @@ await press("button", "Add the note");
 await expectPage(phone, /^Your note was added/);
 if (pictures && process.env.ALL_PICTURES) await writePicture(phone, `${pictures}/incident-form-phone.png`);
 await phone.goto(act);
-await phone.locator("#acknowledged [name=at]").fill("11:02");
+await phone.locator("#provider_confirmed [name=at]").fill("11:02");
 await press("button", "Record it");
 await expectPage(phone, /Ticket 4711 at Acme/, /They confirmed the problem at 11:02/);
 
@@ -88,7 +88,7 @@ assert.deepEqual(errors, []);
 const readRemarks = async () => [(await ask("api/v1/status")).silences, JSON.stringify(await ask("api/v1/incidents")).match(/"ann"/g)];
 const before = await readRemarks();
 const writes = [
-  { kind: "answered" }, { kind: "note", text: "x" }, { kind: "acknowledged" }, { kind: "update", text: "x" },
+  { kind: "alert_acknowledged" }, { kind: "note", text: "x" }, { kind: "provider_confirmed" }, { kind: "update", text: "x" },
   { kind: "silence", for: "1h" }, { kind: "maintenance", for: "1h" }, { kind: "end", of: (await ask("api/v1/status")).silences[0].id },
 ];
 
