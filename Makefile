@@ -110,6 +110,7 @@ postgres: integration-install ## keep the history in PostgreSQL, and kill that d
 
 prometheus: integration-install ## check the dashboards and alert rules in Prometheus, push to VictoriaMetrics, and send alerts through Alertmanager
 	$(LAB)/install.sh prometheus prometheus-alertmanager victoria-metrics
+	$(GO) test -count=1 -timeout 60m -run '^TestGrafana' ./tests/cluster -prometheus
 	$(REAL) -run '^($(PROMETHEUS))$$'
 
 oauth: integration-install ## sign in at a real OpenID Connect server whose refresh tokens work once, and use them at Dovecot (installs Node.js and oidc-provider)
@@ -185,6 +186,7 @@ powercut: ## check the journals after CUTS (1000) simulated power cuts, and fill
 bench: ## print the cost of 100 domains and of their pages (Linux; some minutes of CPU), then that of three idle hosts and of a test message, and the speed of each part
 	$(GO) test -count=1 -timeout 0 -v -run '^TestCost$$' ./tests/cluster -cost 100
 	$(GO) test -count=1 -timeout 0 -v -run '^TestCostOfPages$$' ./tests/cluster -cost 100
+	$(GO) test -count=1 -timeout 0 -v -run '^TestCostOfMetrics$$' ./tests/cluster -cost 100
 	$(GO) test -run '^$$' -timeout 0 -bench . -benchmem ./...
 
 NODES ?= 10,50,100

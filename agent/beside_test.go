@@ -156,7 +156,7 @@ func (w task) byAgent(t *testing.T) (d done) {
 	ended := make(chan error, 1)
 	go func() { ended <- a.node.Run(ctx) }()
 	for _, m := range a.mailboxes {
-		for m.lastScan.Get() == 0 {
+		for m.lastScan.Load() == 0 {
 			time.Sleep(10 * time.Millisecond)
 		}
 	}

@@ -22,9 +22,7 @@ func TestABounceIsCountedJournalledAndCleanedUp(t *testing.T) {
 		}
 		w.within(3*time.Minute, "a vote", func() bool { return w.hasFailure() })
 		w.within(10*time.Second, "the report is deleted", func() bool { return w.inbox() == 0 })
-		if n := w.metric(`mailquorum_canary_outcomes_total{route="here-mail",service="mail",outcome="bounced"}`); n == "0" || n == "" {
-			t.Errorf("%q bounces counted", n)
-		}
+		w.within(time.Minute, "the bounce is counted", func() bool { return w.countOutcomes(outcomeRefused) > 0 })
 
 		// The mail arrives after all, when only the journal remembers it.
 		w.stop()
@@ -74,7 +72,7 @@ func TestAForgedBounceChangesNothingAndStays(t *testing.T) {
 		if n := w.inbox(); n != 1 {
 			t.Errorf("%d mails left, want the forged one", n)
 		}
-		if n := w.metric(`mailquorum_foreign_tags_total{mailbox="canaries"}`); n != "1" {
+		if n := w.metric(`mailquorum_foreign_canaries_total{mailbox="canaries"}`); n != "1" {
 			t.Errorf("%s foreign tags", n)
 		}
 	})
@@ -165,7 +163,7 @@ func TestWhatWasAlteredIsNamed(t *testing.T) {
 		if want := []string{"Subject", message.BodyAdded}; !slices.Equal(got.Altered, want) {
 			t.Errorf("altered: %q, want %q", got.Altered, want)
 		}
-		if n := w.metric(`mailquorum_canary_altered_total{provider="provider",direction="none"}`); n != "1" {
+		if n := w.metric(`mailquorum_canaries_altered_total{provider="provider",direction="none"}`); n != "1" {
 			t.Errorf("%q counted", n)
 		}
 	})

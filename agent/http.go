@@ -21,7 +21,7 @@ type RouteView struct {
 // checkReady returns nil if every mailbox has been read that does not rest, and the journal is writable.
 func (a *Agent) checkReady() error {
 	for _, m := range a.mailboxes {
-		if m.lastScan != nil && m.lastScan.Get() == 0 {
+		if !m.mayRest() && m.lastScan.Load() == 0 {
 			return fmt.Errorf("mailbox %s has not been read yet", m.name)
 		}
 	}

@@ -4,41 +4,52 @@ import (
 	"context"
 	"log/slog"
 	"slices"
+	"time"
 
 	"github.com/VictoriaMetrics/metrics"
 
+	"mailquorum/agent/region"
 	"mailquorum/internal/decision/excuse"
 	"mailquorum/internal/decision/vote"
 	"mailquorum/internal/telemetry"
 	"mailquorum/probes"
-	"mailquorum/probes/smtp"
 )
 
 // canaryKinds maps Canary.Confirm to a label value.
-var canaryKinds = map[bool]string{false: "scheduled", true: "confirm"}
+var canaryKinds = map[bool]string{false: "scheduled", true: "follow_up"}
 
 // counter returns a counter of the agent. It adds the region to the labels.
 func (a *Agent) counter(name string, labels ...string) *metrics.Counter {
 	return a.node.Metrics.Counter(name, append(labels, a.node.Self.Region)...)
 }
 
-// labels returns the label values of one of the route's series.
-func (r *route) labels(more ...string) []string {
-	return slices.Concat([]string{r.Name, r.Service}, more, []string{r.agent.node.Self.Region})
+// serviceLabels returns the values of the labels service, domain and direction. Messages with an attachment, and those
+// that bypass the gateway, are no part of their direction's figures, so each of these kinds has a direction of its own.
+func (r *route) serviceLabels() []string {
+	s := r.service()
+	labels := telemetry.ServiceLabels(r.Service, s.Path)
+	switch {
+	case r.id.IsContent:
+		labels[2] += "_content"
+	case s.Routes[r.id.Route].IsWitness():
+		labels[2] += "_bypass"
+	}
+	return labels
 }
 
-func (r *route) counter(name string, more ...string) *metrics.Counter {
-	return r.agent.node.Metrics.Counter(name, r.labels(more...)...)
+// labels returns the label values of one of the route's series.
+func (r *route) labels(more ...string) []string {
+	return slices.Concat([]string{r.Name}, r.serviceLabels(), more, []string{r.agent.node.Self.Region})
 }
 
 // providerLabels returns the label values of a series that all routes of a provider and direction share.
 func (r *route) providerLabels(more ...string) []string {
-	s := r.service()
-	direction := "none"
-	if s.Path != nil {
-		direction = string(s.Path.Direction)
-	}
-	return slices.Concat([]string{s.Provider, direction}, more, []string{r.agent.node.Self.Region})
+	direction := r.serviceLabels()[2]
+	return slices.Concat([]string{r.service().Provider, direction}, more, []string{r.agent.node.Self.Region})
+}
+
+func (r *route) outcomeCounter(outcome string) *metrics.Counter {
+	return r.agent.node.Metrics.Counter("mailquorum_canary_outcomes_total", r.labels(outcome)...)
 }
 
 func (r *route) providerCounter(name string, more ...string) *metrics.Counter {
@@ -52,16 +63,12 @@ func (r *route) providerHistogram(name string, more ...string) *metrics.Promethe
 // registerMetrics creates every series that the configuration implies, so that each starts at zero.
 func (a *Agent) registerMetrics() {
 	m := a.node.Metrics
-	region := a.node.Self.Region
-	m.Counter("mailquorum_journal_errors_total")
-	a.counter("mailquorum_follow_ups_unpaid_total")
+	m.Counter("mailquorum_database_write_errors_total")
+	a.counter("mailquorum_follow_ups_skipped_total")
 
 	failures := []probes.Outcome{probes.Failed, probes.AuthFailed, probes.Throttled, probes.Policy, probes.Unknown}
 	for _, box := range a.mailboxes {
-		if !box.mayRest() {
-			box.lastScan = m.Gauge("mailquorum_mailbox_scan_timestamp_seconds", box.name, region)
-		}
-		a.counter("mailquorum_foreign_tags_total", box.name)
+		a.counter("mailquorum_foreign_canaries_total", box.name)
 		a.counter("mailquorum_unknown_canaries_total", box.name)
 		for _, o := range failures {
 			a.counter("mailquorum_mailbox_errors_total", box.name, o.String())
@@ -70,28 +77,20 @@ func (a *Agent) registerMetrics() {
 
 	for _, t := range a.controls.targets {
 		isUp := func() bool { return findControl(a.controls.newestRound(), t.Name).Passed }
-		m.BoolFunc("mailquorum_control_up", isUp, t.Name, region)
+		m.BoolFunc("mailquorum_control_up", isUp, t.Name, a.node.Self.Region)
 	}
 
 	for _, r := range a.routes {
 		r.registerMetrics(m)
 	}
-	m.AddCollector(a.collectServices)
+	m.AddCollector(a.collectScans)
 }
 
-// collectServices sets the gauges that the routes of a service share.
-func (a *Agent) collectServices(set telemetry.SetGauge) {
-	opinions := a.state.reportedOpinions()
-	done := map[string]bool{}
-	for _, r := range a.routes {
-		name := r.service().Name
-		if done[name] {
-			continue
+func (a *Agent) collectScans(set telemetry.SetGauge) {
+	for _, m := range a.mailboxes {
+		if began := m.lastScan.Load(); began != 0 && !m.mayRest() {
+			set("mailquorum_mailbox_scan_timestamp_seconds", float64(began)/1000, m.name, a.node.Self.Region)
 		}
-		done[name] = true
-
-		set("mailquorum_service_info", 1, append([]string{name}, r.providerLabels()...)...)
-		set("mailquorum_vote", 1, name, opinions[r.id.Service].String(), a.node.Self.Region)
 	}
 }
 
@@ -99,27 +98,20 @@ func (r *route) registerMetrics(m *telemetry.Metrics) {
 	for _, kind := range canaryKinds {
 		r.providerCounter("mailquorum_canaries_sent_total", kind)
 	}
-	for _, o := range probes.AllOutcomes() {
-		if !o.Open() {
-			r.counter("mailquorum_canary_outcomes_total", o.String())
-		}
+	for _, outcome := range []string{outcomeDelivered, outcomeRefused, outcomeOverdue, outcomeNotCounted} {
+		r.outcomeCounter(outcome)
 	}
 	for _, s := range probes.AllStages() {
 		r.providerCounter("mailquorum_stage_failures_total", s.String())
-		if s < probes.StageTransit {
+		if s <= probes.StageTransit {
 			r.providerHistogram("mailquorum_stage_duration_seconds", s.String())
 		}
 	}
 
 	r.providerHistogram("mailquorum_canary_latency_seconds")
-	r.providerHistogram("mailquorum_canary_transit_seconds")
-	r.providerCounter("mailquorum_canary_duplicates_total")
-	r.providerCounter("mailquorum_canary_altered_total")
-
-	for _, family := range []smtp.Family{smtp.IPv4, smtp.IPv6} {
-		r.providerCounter("mailquorum_submission_connections_total", string(family))
-	}
-	r.providerCounter("mailquorum_submissions_in_clear_total")
+	r.providerCounter("mailquorum_canaries_duplicated_total")
+	r.providerCounter("mailquorum_canaries_altered_total")
+	r.providerCounter("mailquorum_unencrypted_submissions_total")
 	r.providerCounter("mailquorum_canaries_greylisted_total")
 	r.providerHistogram("mailquorum_greylist_delay_seconds")
 
@@ -134,15 +126,23 @@ func (r *route) registerMetrics(m *telemetry.Metrics) {
 
 func (r *route) collectGauges(set telemetry.SetGauge) {
 	labels := r.labels()
-	n, oldest := r.pending()
+	n, _ := r.pending()
 	set("mailquorum_canaries_pending", float64(n), labels...)
-	set("mailquorum_oldest_pending_seconds", oldest.Seconds(), labels...)
+
+	last := ask(r.agent.state, func(*region.Region) latest { return r.latest })
+	unread := r.mailbox.status().Failure // servers drop connections all the time, which is no failure
+	hasFailed := last.hasFailed || !unread.IsZero() && time.Since(unread.Since) > r.agent.timing.Overdue
+	if hasFailed || !last.arrived.IsZero() {
+		set.Bool("mailquorum_route_up", !hasFailed, labels...)
+	}
+	if !last.arrived.IsZero() {
+		set("mailquorum_last_arrival_timestamp_seconds", float64(last.arrived.Unix()), labels...)
+	}
+	if !last.sent.IsZero() {
+		set("mailquorum_last_arrival_latency_seconds", last.latency.Seconds(), labels...)
+	}
 
 	status := r.status()
-	if !status.LastArrival.IsZero() {
-		set("mailquorum_last_arrival_timestamp_seconds", float64(status.LastArrival.Unix()), labels...)
-		set("mailquorum_last_arrival_latency_seconds", status.LastLatency.Seconds(), labels...)
-	}
 	if !status.CertExpiry.IsZero() {
 		set("mailquorum_submission_certificate_expiry_timestamp_seconds", float64(status.CertExpiry.Unix()), labels...)
 	}
@@ -154,10 +154,10 @@ func (r *route) collectGauges(set telemetry.SetGauge) {
 
 // failureLabels has the reply's codes but not its text, which may differ for each canary.
 func (r *route) failureLabels(v vote.Vote) []string {
-	return r.labels(v.Reason.String(), v.Stage.String(), probes.Reply{Code: v.Code, Enhanced: v.Enhanced}.String())
+	return r.labels(v.Stage.String(), probes.Reply{Code: v.Code, Enhanced: v.Enhanced}.String())
 }
 
-// countSubmission records a submission's stages and connection.
+// countSubmission records a submission's stages.
 func (r *route) countSubmission(c probes.Canary) {
 	for _, t := range c.Timings {
 		r.providerHistogram("mailquorum_stage_duration_seconds", t.Stage.String()).Update(t.Duration.Seconds())
@@ -165,28 +165,22 @@ func (r *route) countSubmission(c probes.Canary) {
 	if c.Greylisted > 0 && !c.Accepted.IsZero() {
 		r.providerHistogram("mailquorum_greylist_delay_seconds").Update(c.Greylisted.Seconds())
 	}
-	if family := smtp.FamilyOf(c.Server); family != "" {
-		r.providerCounter("mailquorum_submission_connections_total", string(family)).Inc()
-	}
 	if c.TLS.Missing != "" {
-		r.providerCounter("mailquorum_submissions_in_clear_total").Inc()
+		r.providerCounter("mailquorum_unencrypted_submissions_total").Inc()
 	}
 }
 
-// countOutcome leaves follow-up canaries out of the outcomes and latencies: they would bias both.
-func (r *route) countOutcome(c probes.Canary) {
-	hasWaitedForUs := c.Outcome.HasArrived() && c.SetAside == excuse.Port
-	label := c.Outcome
-	if hasWaitedForUs && !c.HasFailed {
-		label = probes.Delivered
-	}
+// countFirstOutcome counts a scheduled canary.
+func (r *route) countFirstOutcome(c probes.Canary) { r.outcomeCounter(classifyOutcome(c)).Inc() }
 
-	if !c.Confirm {
-		r.counter("mailquorum_canary_outcomes_total", label.String()).Inc()
-	}
-	if c.Outcome.HasArrived() && !c.Confirm && !hasWaitedForUs {
+// countOutcome leaves follow-ups out of the latency, which they would bias, and messages that have waited for our port.
+func (r *route) countOutcome(c probes.Canary) {
+	isTimed := c.Outcome.HasArrived() && c.SetAside != excuse.Port
+	if isTimed && !c.Confirm {
 		r.providerHistogram("mailquorum_canary_latency_seconds").Update(c.Latency.Seconds())
-		r.providerHistogram("mailquorum_canary_transit_seconds").Update(c.Transit.Seconds())
+	}
+	if isTimed {
+		r.providerHistogram("mailquorum_stage_duration_seconds", probes.StageTransit.String()).Update(c.Transit.Seconds())
 	}
 	if c.Outcome.HasArrived() {
 		c.Auth.EachMethod(func(method, result string) {
@@ -197,7 +191,7 @@ func (r *route) countOutcome(c probes.Canary) {
 		r.providerCounter("mailquorum_stage_failures_total", c.Stage.String()).Inc()
 	}
 	if len(c.Altered) > 0 {
-		r.providerCounter("mailquorum_canary_altered_total").Inc()
+		r.providerCounter("mailquorum_canaries_altered_total").Inc()
 	}
 }
 

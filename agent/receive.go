@@ -7,12 +7,12 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"mailquorum/agent/journal"
 	"mailquorum/agent/region"
 	"mailquorum/internal/roster"
-	"mailquorum/internal/telemetry"
 	"mailquorum/probes"
 	"mailquorum/probes/reader"
 )
@@ -23,13 +23,13 @@ type mailbox struct {
 	reader.Reader
 	agent     *Agent
 	name      string
-	index     int              // in Agent.mailboxes
-	isPort    bool             // it is this host's own receiver
-	server    *server          // nil if isPort
-	routes    []*route         // whose canaries arrive here
-	placesKey string           // under which the journal keeps how far it was read
-	lastScan  *telemetry.Value // Unix seconds; 0: never; nil if the mailbox may rest
-	ctx       context.Context  // set by run
+	index     int             // in Agent.mailboxes
+	isPort    bool            // it is this host's own receiver
+	server    *server         // nil if isPort
+	routes    []*route        // whose canaries arrive here
+	placesKey string          // under which the journal keeps how far it was read
+	lastScan  atomic.Int64    // when the last complete scan began, in Unix milliseconds; 0: never
+	ctx       context.Context // set by run
 	config    reader.Config
 	secret    secretCheck
 	cleanup   cleanup
@@ -179,7 +179,7 @@ func (m *mailbox) recordSighting(id probes.ID, s reader.Sighting) (mayDelete boo
 	var isCopy bool
 	a.state.tell(func(g *region.Region) { isCopy = g.RecordSighting(time.Now(), c, s, altered) })
 	if isCopy {
-		r.providerCounter("mailquorum_canary_duplicates_total").Inc()
+		r.providerCounter("mailquorum_canaries_duplicated_total").Inc()
 	}
 	return true
 }
@@ -214,7 +214,7 @@ func (m *mailbox) verifyTags(s reader.Sighting) (probes.ID, bool) {
 	}
 
 	if len(tags) > 0 {
-		m.agent.counter("mailquorum_foreign_tags_total", m.name).Inc()
+		m.agent.counter("mailquorum_foreign_canaries_total", m.name).Inc()
 	}
 	return probes.ID{}, false
 }
@@ -242,9 +242,7 @@ func (m *mailbox) recordScan(began, _ time.Time) {
 	if !m.isPort && hasRecovered { // Graph has no login of its own
 		m.recordLogin()
 	}
-	if m.lastScan != nil {
-		m.lastScan.Set(float64(began.UnixMilli()) / 1000)
-	}
+	m.lastScan.Store(began.UnixMilli())
 }
 
 // recordAbsence records that the canaries which were not seen were absent at some time. It resolves those

@@ -272,7 +272,7 @@ func TestReadingIsTriedAtThePaceOfTheCanaries(t *testing.T) {
 		w.provider.SetIMAPDown(false)
 		back := time.Now()
 		w.within(20*time.Second, "the mailbox is read again", func() bool {
-			return w.agent.mailboxes[0].lastScan.Get() >= float64(back.Unix())
+			return w.agent.mailboxes[0].lastScan.Load() >= back.Unix()*1000
 		})
 		for _, c := range w.canaries() {
 			if c.Outcome == probes.Late || c.Outcome == probes.Lost {

@@ -172,7 +172,7 @@ func (j *recorder) signedEntries(rev int64) (canarysync.Answer, error) {
 
 // logError counts a failure. It logs one a minute, because a full disk fails for every canary.
 func (j *recorder) logError(msg string, err error) {
-	j.node.Metrics.Counter("mailquorum_journal_errors_total").Inc()
+	j.node.Metrics.Counter("mailquorum_database_write_errors_total").Inc()
 
 	j.mu.Lock()
 	defer j.mu.Unlock()

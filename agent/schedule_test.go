@@ -36,15 +36,6 @@ func TestThePaceFollowsTheTrouble(t *testing.T) {
 		if after := w.sentIn(3 * time.Minute); early < 9 || late != 3 || after != 3 {
 			t.Errorf("in three minutes: %d canaries at first, %d after twenty minutes, %d after the recovery", early, late, after)
 		}
-
-		counted := 0
-		for _, o := range []string{"delivered", "lost"} {
-			n, _ := strconv.Atoi(w.metric(`mailquorum_canary_outcomes_total{route="here-mail",service="mail",outcome="` + o + `"}`))
-			counted += n
-		}
-		if counted == 0 || counted > len(w.scheduled()) {
-			t.Errorf("the metrics count %d outcomes, of %d scheduled canaries", counted, len(w.scheduled()))
-		}
 	})
 }
 

@@ -29,11 +29,8 @@ func (c *cache[T]) get(maxAge time.Duration, load func() (T, error)) (value T, o
 	age := time.Since(c.loaded)
 	isRetryDue := c.err != nil && age >= cachePatience
 	isStale := age >= maxAge || c.isExpired || isRetryDue
-	if isStale && c.loading == nil {
-		c.isExpired = false
-		c.loading = make(chan struct{})
-		c.deadline = time.Now().Add(cachePatience)
-		go c.fill(load)
+	if isStale {
+		c.startLoad(load)
 	}
 
 	if loading := c.loading; loading != nil {
@@ -51,6 +48,32 @@ func (c *cache[T]) get(maxAge time.Duration, load func() (T, error)) (value T, o
 		return value, false
 	}
 	return c.value, true
+}
+
+// peek is get for a caller that must not wait. It starts a load if the value is older than refreshAfter, and returns
+// the value that it has, or the zero value if that is older than maxAge.
+func (c *cache[T]) peek(refreshAfter, maxAge time.Duration, load func() (T, error)) (value T) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+
+	age := time.Since(c.loaded)
+	if age >= refreshAfter {
+		c.startLoad(load)
+	}
+	if c.err != nil || age > maxAge {
+		return value
+	}
+	return c.value
+}
+
+// startLoad starts a load, unless one runs. The caller holds the lock.
+func (c *cache[T]) startLoad(load func() (T, error)) {
+	if c.loading == nil {
+		c.isExpired = false
+		c.loading = make(chan struct{})
+		c.deadline = time.Now().Add(cachePatience)
+		go c.fill(load)
+	}
 }
 
 func (c *cache[T]) fill(load func() (T, error)) {

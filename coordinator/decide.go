@@ -222,9 +222,6 @@ func (d *decider) commitTransitions(transitions []incident.Transition, machine *
 		}
 		log.Info("transition", "epoch", n.Epoch, "alert", n.IsAlert, "reason", string(n.Reason),
 			"summary", n.Message.Summary, "text", n.Text)
-		if in.WorstLevel() == api.LevelOutage && before.WorstLevel() != api.LevelOutage {
-			d.Node.Metrics.Counter("mailquorum_incidents_total", in.Provider).Inc()
-		}
 		if d.Observe != nil {
 			d.Observe(n)
 		}

@@ -2,6 +2,7 @@ package coordinator
 
 import (
 	"slices"
+	"strings"
 	"time"
 
 	"mailquorum/coordinator/notify"
@@ -9,99 +10,120 @@ import (
 	"mailquorum/internal/api"
 	"mailquorum/internal/decision/vote"
 	"mailquorum/internal/telemetry"
+	"mailquorum/internal/wording"
 )
 
 // registerMetrics creates each counter at zero: Prometheus cannot see the event that creates one.
 func (c *Coordinator) registerMetrics() {
 	m := c.node.Metrics
-	for _, s := range c.node.Roster.Services {
-		m.Counter("mailquorum_incidents_total", s.Provider)
-	}
 	for _, d := range notify.ListDestinations(c.cfg.Routes) {
 		for _, result := range []string{"sent", "failed", "refused"} {
-			m.Counter("mailquorum_pages_total", d.Name(), string(store.Trigger), result)
-			m.Counter("mailquorum_pages_total", d.Name(), string(store.Resolve), result)
+			m.Counter("mailquorum_notifications_total", d.Name(), string(store.Trigger), result)
+			m.Counter("mailquorum_notifications_total", d.Name(), string(store.Resolve), result)
 		}
 	}
 
 	m.AddCollector(c.collectGauges)
 }
 
-// collectGauges reads each service once, so a scrape has exactly one state for each service and
-// one opinion for each region.
+// collectGauges reads the status once, so all gauges of a scrape describe the same moment.
 func (c *Coordinator) collectGauges(set telemetry.SetGauge) {
-	set("mailquorum_pages_waiting", float64(c.notifier.pipeline.CountWaiting()))
+	set("mailquorum_notifications_waiting", float64(c.notifier.pipeline.CountWaiting()))
 
-	status := c.Status()
-	for _, s := range status.Services {
-		collectService(set, s)
-		collectIncident(set, s.Name, status.Incidents)
+	status := c.withNotices(c.Status())
+	figures := c.findFigures(status)
+	for _, d := range status.Domains() {
+		for _, s := range d.Services {
+			set := set.With(telemetry.ServiceLabels(s.Name, s.Path)...)
+			collectState(set, s)
+			collectFigures(set, figures[s.Name])
+		}
 	}
 
 	for _, p := range c.node.Peers(time.Now()) {
 		if p.Name != c.node.Name && !c.node.Roster.IsJoining(p.Region) {
-			set.Bool("mailquorum_peer_heard", p.Fresh, p.Name)
+			set.Bool("mailquorum_node_reporting", p.Fresh, p.Name)
 		}
-		if p.IsAgent() && c.cfg.History != nil {
-			age := -1.0
-			if at := c.records.LastSync(p.Region); !at.IsZero() {
-				age = time.Since(at).Seconds()
-			}
-			set("mailquorum_history_age_seconds", age, p.Name)
+		if at := c.records.LastSync(p.Region); p.IsAgent() && !at.IsZero() {
+			set("mailquorum_history_lag_seconds", time.Since(at).Seconds(), p.Name)
 		}
 	}
 }
 
-func collectService(set telemetry.SetGauge, s api.Service) {
-	set("mailquorum_quorum_regions", float64(s.Quorum), s.Name)
-	set.Bool("mailquorum_incident_open", s.Incident != "", s.Name)
-	for _, state := range api.States {
-		set.Bool("mailquorum_service_state", s.State == state, s.Name, string(state))
-	}
+func collectState(set telemetry.SetGauge, s api.Service) {
+	condition, _, _ := strings.Cut(wording.StateLabel(s), ":")
+	set("mailquorum_service_state", 1, s.Provider, string(s.State), condition)
+	set("mailquorum_service_severity", float64(wording.SeverityOf(s)))
+	set("mailquorum_failing_regions", float64(s.CountFailingRegions()))
+	set("mailquorum_quorum_regions", float64(s.Quorum))
+	set.Bool("mailquorum_incident_open", s.Incident != "")
 
-	if s.IsFailing() {
-		set("mailquorum_service_trouble", 1, s.Name, string(s.Condition))
-	}
 	for _, p := range s.Suspects {
-		set("mailquorum_service_suspect", 1, s.Name, p.Name, string(p.Kind))
+		set("mailquorum_service_suspect", 1, p.Name, string(p.Kind))
 	}
-	for _, r := range s.Regions {
-		set("mailquorum_region_vote", 1, s.Name, r.Name, opinionLabel(r))
+	for _, g := range s.Regions {
+		set("mailquorum_region_severity", float64(wording.SeverityIn(s, g)), g.Name)
+		if g.Fresh && g.Vote.Reason == vote.OwnAccount {
+			set("mailquorum_account_refused", 1, g.Name)
+		}
 	}
 }
 
-func opinionLabel(r api.Region) string {
-	switch {
-	case !r.Fresh:
-		return "silent"
-	case r.Vote.Reason == vote.OwnAccount:
-		return "account"
-	case r.Vote.IsSuspicious():
-		return "suspicious"
+// collectFigures leaves out those that are not known.
+func collectFigures(set telemetry.SetGauge, f api.ServiceFigures) {
+	for window, uptime := range map[string]api.Uptime{"24h": f.Day.Uptime, "30d": f.Month} {
+		if percent, isKnown := uptime.Percent(); isKnown {
+			set("mailquorum_uptime_ratio", percent/100, window)
+		}
 	}
-	return r.Vote.Opinion.String()
+
+	if m := f.Day.Mail; m.Counted() > 0 {
+		set("mailquorum_last_day_canaries", float64(m.OnTime), "on_time")
+		set("mailquorum_last_day_canaries", float64(m.Delayed), "late")
+		set("mailquorum_last_day_canaries", float64(m.NotArrived()), "not_arrived")
+		set("mailquorum_last_day_canaries", float64(m.Failed), "refused")
+	}
+	if f.Day.Median > 0 {
+		set("mailquorum_last_day_latency_seconds", f.Day.Median.Seconds(), "50")
+		set("mailquorum_last_day_latency_seconds", f.Day.P95.Seconds(), "95")
+	}
 }
 
-// collectIncident copies the numbers of a service's newest delivery incident. They outlast its
-// close, because its backlog may arrive much later.
-func collectIncident(set telemetry.SetGauge, service string, newestFirst []api.Incident) {
-	i := slices.IndexFunc(newestFirst, func(in api.Incident) bool {
-		return in.IsDelivery() && slices.Contains(in.Services, service)
+// The ages of the figures in the metrics.
+const (
+	maxAgeOfFigures = 15 * time.Minute // older ones are left out
+
+	// After so many minutes they are read again. The rest leaves time for the next scrape.
+	refreshCalm      = 12
+	refreshInTrouble = 2
+)
+
+// findFigures returns the figures of all services without waiting, or nil. It has them read in the background when they
+// are due, so a monitor that nobody scrapes never reads them.
+func (c *Coordinator) findFigures(st api.Status) map[string]api.ServiceFigures {
+	if c.cfg.History == nil || st.CatchingUp {
+		return nil
+	}
+
+	// The figures of a new monitor change quickly too.
+	var watched time.Duration
+	for _, f := range c.overview.figures.last() {
+		watched = max(watched, f.Month.Watched)
+	}
+	minute := c.node.Timing.Scale(time.Minute)
+	refreshAfter := min(max(watched/8, minute), refreshCalm*minute)
+
+	isChanging := func(in api.Incident) bool { return in.IsDelivery() && in.Closed.IsZero() }
+	if slices.ContainsFunc(st.Incidents, isChanging) {
+		refreshAfter = min(refreshAfter, refreshInTrouble*minute)
+	}
+
+	return c.overview.figures.peek(refreshAfter, maxAgeOfFigures, func() (map[string]api.ServiceFigures, error) {
+		c.records.Refresh()
+		all, err := c.records.ReadFigures(time.Now())
+		if err != nil {
+			c.node.Log.Warn("cannot read the history for the metrics", "err", err)
+		}
+		return all, err
 	})
-	if i < 0 {
-		return
-	}
-
-	if !newestFirst[i].IsCounted() {
-		return
-	}
-	mail := newestFirst[i].MailByService[service]
-	setFate := func(fate string, n int) { set("mailquorum_incident_canaries", float64(n), service, fate) }
-	setFate("sent", mail.Sent)
-	setFate("delayed", mail.Delayed)
-	setFate("failed", mail.Failed)
-	setFate("awaited", mail.Awaited)
-	setFate("missing", mail.Missing)
-	setFate("lost", mail.Lost)
-	set("mailquorum_incident_longest_delay_seconds", mail.Longest.Seconds(), service)
 }

@@ -18,9 +18,9 @@ func TestGaugeNamesTheSuspect(t *testing.T) {
 		}
 	}
 
-	collectService(set, api.Service{Name: "in", Path: &roster.Path{Providers: providers}, Suspects: providers[:1]})
-	collectService(set, api.Service{Name: "single-route"})
-	if want := []string{"[in acme gateway] 1"}; !slices.Equal(got, want) {
+	collectState(set, api.Service{Name: "in", Path: &roster.Path{Providers: providers}, Suspects: providers[:1]})
+	collectState(set, api.Service{Name: "single-route"})
+	if want := []string{"[acme gateway] 1"}; !slices.Equal(got, want) {
 		t.Errorf("labels and values of mailquorum_service_suspect = %q, want %q", got, want)
 	}
 }

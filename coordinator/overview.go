@@ -35,6 +35,7 @@ type overviewCaches struct {
 	mail    cacheSet[api.Report] // by incident
 
 	allDays cache[map[string][]api.Day]
+	figures cache[map[string]api.ServiceFigures] // for the metrics
 
 	traffic  cacheSet[api.Traffic]             // by services and time, or by incident
 	newest   cacheSet[map[string][]api.Canary] // by their number

@@ -43,6 +43,29 @@ func TestCacheSharesLoadsAndOutlastsAHang(t *testing.T) {
 	})
 }
 
+func TestAScrapeNeverWaitsForTheHistory(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var c cache[int]
+		results, loads := make(chan error, 1), 0
+		check := func(what string, want int) {
+			t.Helper()
+			synctest.Wait()
+			began := time.Now()
+			wantEqual(t, what+": peek()", c.peek(12*time.Minute, 15*time.Minute, func() (int, error) { loads++; return loads, <-results }), want)
+			wantEqual(t, what+": time that peek() takes", time.Since(began), 0)
+		}
+		check("first scrape", 0)
+		results <- nil
+		check("second scrape", 1)
+		time.Sleep(12 * time.Minute)
+		check("the database hangs", 1)
+		time.Sleep(3*time.Minute + time.Second)
+		check("the value is too old", 0)
+		results <- nil
+		check("the database is back", 2)
+	})
+}
+
 func TestDays(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := coordinator(t, store.NewInMemory())

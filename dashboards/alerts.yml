@@ -6,7 +6,7 @@ groups:
   - name: mailquorum
     rules:
       - alert: MailquorumOutage
-        expr: max by (job, service) (mailquorum_service_state{state="down"}) == 1
+        expr: max by (job, domain, direction, service) (mailquorum_service_state{state="down"}) == 1
         for: 2m # as alerts.for
         keep_firing_for: 2m
         labels: {severity: critical}
@@ -16,7 +16,7 @@ groups:
           runbook_url: file:///usr/share/doc/mailquorum/RUNBOOK.md#outage
 
       - alert: MailquorumDegraded
-        expr: max by (job, service) (mailquorum_service_state{state="degraded"}) == 1
+        expr: max by (job, domain, direction, service) (mailquorum_service_state{state="degraded"}) == 1
         for: 10m
         keep_firing_for: 2m
         labels: {severity: warning}
@@ -26,7 +26,7 @@ groups:
           runbook_url: file:///usr/share/doc/mailquorum/RUNBOOK.md#degraded
 
       - alert: MailquorumRegional
-        expr: max by (job, service) (mailquorum_service_state{state="regional"}) == 1
+        expr: max by (job, domain, direction, service) (mailquorum_service_state{state="regional"}) == 1
         for: 5m
         keep_firing_for: 2m
         labels: {severity: info}
@@ -37,7 +37,9 @@ groups:
 
       # One coordinator that can tell is enough.
       - alert: MailquorumBlind
-        expr: min by (job, service) (max without (state) (mailquorum_service_state{state=~"blind|unknown"})) == 1
+        expr: >-
+          group by (job, domain, direction, service) (mailquorum_service_state{state=~"blind|unknown"})
+          unless on (job, service) mailquorum_service_state{state!~"blind|unknown"}
         for: 10m
         keep_firing_for: 2m
         labels: {severity: critical}
@@ -47,7 +49,7 @@ groups:
           runbook_url: file:///usr/share/doc/mailquorum/RUNBOOK.md#blind
 
       - alert: MailquorumAccount
-        expr: max by (job, service, region) (mailquorum_region_vote{opinion="account"}) == 1
+        expr: max by (job, domain, direction, service, region) (mailquorum_account_refused) == 1
         for: 5m
         keep_firing_for: 2m
         labels: {severity: warning}
@@ -59,8 +61,8 @@ groups:
       # It names each monitor for a day after its last coordinator fell silent.
       - alert: MailquorumAbsent
         expr: >-
-          group by (job) (last_over_time(mailquorum_pages_waiting[1d])) unless group by (job) (mailquorum_pages_waiting)
-          or absent(last_over_time(mailquorum_pages_waiting[1d]))
+          group by (job) (last_over_time(mailquorum_notifications_waiting[1d])) unless group by (job) (mailquorum_notifications_waiting)
+          or absent(last_over_time(mailquorum_notifications_waiting[1d]))
         for: 2m
         keep_firing_for: 2m
         labels: {severity: critical}
@@ -80,7 +82,7 @@ groups:
           runbook_url: file:///usr/share/doc/mailquorum/RUNBOOK.md#node-down
 
       - alert: MailquorumNodeSilent
-        expr: max by (job, node) (mailquorum_peer_heard) == 0
+        expr: max by (job, node) (mailquorum_node_reporting) == 0
         for: 5m
         keep_firing_for: 2m
         labels: {severity: warning}
@@ -89,8 +91,8 @@ groups:
           description: No other coordinator has a fresh report of this node.
           runbook_url: file:///usr/share/doc/mailquorum/RUNBOOK.md#node-silent
 
-      - alert: MailquorumPageWaits
-        expr: max by (job) (mailquorum_pages_waiting) > 0
+      - alert: MailquorumNotificationWaits
+        expr: max by (job) (mailquorum_notifications_waiting) > 0
         for: 5m
         keep_firing_for: 2m
         labels: {severity: critical}
@@ -99,8 +101,8 @@ groups:
           description: A destination has not accepted it for five minutes. Call the on-call person yourself.
           runbook_url: file:///usr/share/doc/mailquorum/RUNBOOK.md#page-waits
 
-      - alert: MailquorumUnjournaled
-        expr: max by (job, instance) (mailquorum_unjournaled > 0 or increase(mailquorum_journal_errors_total[5m]) > 0)
+      - alert: MailquorumDatabaseUnwritable
+        expr: max by (job, instance) (mailquorum_database_unwritable > 0 or increase(mailquorum_database_write_errors_total[5m]) > 0)
         for: 1m
         keep_firing_for: 2m
         labels: {severity: warning}
@@ -109,8 +111,8 @@ groups:
           description: The node works from memory. Repair the disk before you restart it.
           runbook_url: file:///usr/share/doc/mailquorum/RUNBOOK.md#unjournaled
 
-      - alert: MailquorumJournalDamaged
-        expr: max by (job, instance) (mailquorum_journal_damaged) == 1
+      - alert: MailquorumDatabaseDamaged
+        expr: max by (job, instance) (mailquorum_database_damaged) == 1
         keep_firing_for: 2m
         labels: {severity: warning}
         annotations:
@@ -129,7 +131,7 @@ groups:
           runbook_url: file:///usr/share/doc/mailquorum/RUNBOOK.md#reload-failed
 
       - alert: MailquorumCertificateExpires
-        expr: min by (job, service, route) (mailquorum_submission_certificate_expiry_timestamp_seconds) - time() < 7 * 86400
+        expr: min by (job, domain, direction, service, route) (mailquorum_submission_certificate_expiry_timestamp_seconds) - time() < 7 * 86400
         for: 1h
         keep_firing_for: 10m
         labels: {severity: info}

@@ -1,48 +1,77 @@
-// Package dashboards holds the Grafana dashboards and the alert rules. Its tests keep both true to the
-// code: every metric and label in a query exists, and every alert has its section in the runbook.
-// `make prometheus` has a real Prometheus parse the queries, and checks their results.
 package dashboards
 
 import (
+	"bytes"
 	"encoding/json"
+	"errors"
+	"flag"
+	"io/fs"
 	"os"
+	"os/exec"
+	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/goccy/go-yaml"
 
-	"mailquorum/internal/api"
 	"mailquorum/internal/telemetry"
 )
 
-type panel struct {
-	ID          int
-	Title       string
-	Description string
-	Targets     []struct{ Expr string }
-	GridPos     struct{ X, Y, W, H int }
+var update = flag.Bool("update", false, "write the JSON files anew")
+
+func TestTheJSONFilesAreCurrent(t *testing.T) {
+	all, err := Build()
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	for file, d := range all {
+		var want bytes.Buffer
+		encoder := json.NewEncoder(&want)
+		encoder.SetIndent("", " ")
+		if err := errors.Join(d.Validate(), encoder.Encode(d)); err != nil {
+			t.Fatal(err)
+		}
+
+		// The SDK escapes these for HTML, which makes the queries hard to read.
+		text := strings.NewReplacer(`\u003e`, ">", `\u003c`, "<", `\u0026`, "&").Replace(want.String())
+		if *update {
+			if err := os.WriteFile(file, []byte(text), 0o644); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if got, err := os.ReadFile(file); err != nil || string(got) != text {
+			t.Errorf("%s is not what the Go code says (%v): run go test ./dashboards -update", file, err)
+		}
+	}
 }
 
-func readDashboard(t *testing.T, file string) (panels []panel, all string) {
+type shownPanel struct {
+	Type, Title, Description string
+	Targets                  []struct{ Expr string }
+	GridPos                  struct{ X, Y, W, H int }
+	FieldConfig              struct{ Defaults struct{ Unit string } }
+}
+
+func readDashboard(t *testing.T, file string) (panels []shownPanel, all string) {
 	t.Helper()
 	b, err := os.ReadFile(file)
 	if err != nil {
 		t.Fatal(err)
 	}
 	var d struct {
-		Panels      []panel
+		Panels      []shownPanel
 		Annotations struct{ List []struct{ Expr string } }
 	}
 	if err := json.Unmarshal(b, &d); err != nil {
 		t.Fatal(err)
 	}
 	for _, a := range d.Annotations.List {
-		d.Panels = append(d.Panels, panel{Title: "annotation", Targets: []struct{ Expr string }{{a.Expr}}})
+		d.Panels = append(d.Panels, shownPanel{Title: "annotation", Targets: []struct{ Expr string }{{a.Expr}}})
 	}
-	return d.Panels, string(b)
+	return slices.DeleteFunc(d.Panels, func(p shownPanel) bool { return p.Type == "row" }), string(b)
 }
 
 // families maps every series name of the exposition to the labels it carries.
@@ -106,25 +135,20 @@ func TestEveryQueryOfTheDashboardsIsTrue(t *testing.T) {
 
 func checkDashboard(t *testing.T, file string) {
 	panels, all := readDashboard(t, file)
-	ids := map[int]bool{}
 	for _, p := range panels {
 		if len(p.Targets) == 0 {
 			t.Errorf("panel %q asks nothing", p.Title)
 		}
-		if p.Description == "" && p.Title != "annotation" {
-			t.Errorf("panel %q has no description", p.Title)
+		if (p.Description == "" || p.FieldConfig.Defaults.Unit == "") && p.Title != "annotation" {
+			t.Errorf("panel %q lacks a description or a unit", p.Title)
 		}
-		if ids[p.ID] && p.ID != 0 {
-			t.Errorf("two panels have the id %d", p.ID)
-		}
-		ids[p.ID] = true
 		if p.GridPos.X+p.GridPos.W > 24 {
 			t.Errorf("panel %q reaches beyond the grid", p.Title)
 		}
 		for _, tg := range p.Targets {
 			check(t, p.Title, tg.Expr)
-			if strings.Count(tg.Expr, `{job=~"$job",instance=~"$instance"`) < strings.Count(tg.Expr, "mailquorum_") {
-				t.Errorf("panel %q ignores $job or $instance", p.Title)
+			if strings.Count(tg.Expr, `{job=~"$job"`) < strings.Count(tg.Expr, "mailquorum_") {
+				t.Errorf("panel %q ignores $job", p.Title)
 			}
 		}
 	}
@@ -184,29 +208,25 @@ func TestEveryAlertIsTrueAndHasItsRunbook(t *testing.T) {
 	}
 }
 
-// A mean over a long time stays green during an outage, and turns red after it.
-func TestNoGraphLooksBackFurtherThanFiveMinutes(t *testing.T) {
-	window := regexp.MustCompile(`\[(\d+\w)\]`)
-	for _, file := range []string{"overview.json", "service.json", "monitor.json"} {
-		_, all := readDashboard(t, file)
-		for _, m := range window.FindAllStringSubmatch(all, -1) {
-			if length, err := time.ParseDuration(m[1]); err != nil || length > 5*time.Minute {
-				t.Errorf("%s has a query over %s", file, m[1])
-			}
-		}
+// The provisioning file must name the folder in which the package installs the dashboards.
+func TestProvisioningFindsTheDashboards(t *testing.T) {
+	share := t.TempDir()
+	if out, err := exec.Command("../deploy/package/docs.sh", share).CombinedOutput(); err != nil {
+		t.Skipf("docs.sh needs GNU's tools: %v: %s", err, out)
 	}
-}
 
-// A state that a panel does not know would leave a gap, or let another coordinator's state stand for it.
-func TestPanelsKnowEveryState(t *testing.T) {
-	for _, file := range []string{"overview.json", "service.json"} {
-		panels, _ := readDashboard(t, file)
-		for _, p := range panels {
-			for _, state := range api.States {
-				if strings.HasPrefix(p.Title, "State") && !strings.Contains(p.Targets[0].Expr, `state="`+string(state)+`"`) {
-					t.Errorf("%s: panel %q lacks the state %s", file, p.Title, state)
-				}
-			}
-		}
+	text, err := os.ReadFile(filepath.Join(share, "mailquorum", "provisioning.yml"))
+	var file struct {
+		Providers []struct{ Options struct{ Path string } }
+	}
+	if err := errors.Join(err, yaml.Unmarshal(text, &file)); err != nil || len(file.Providers) != 1 {
+		t.Fatalf("reading the provisioning file: %v, %+v", err, file)
+	}
+
+	// Grafana takes each JSON file in that folder for a dashboard.
+	folder := strings.Replace(file.Providers[0].Options.Path, "/usr/share", share, 1)
+	found, _ := fs.Glob(os.DirFS(folder), "*.json")
+	if want := []string{"monitor.json", "overview.json", "service.json"}; !slices.Equal(found, want) {
+		t.Errorf("Grafana would load %q, want %q", found, want)
 	}
 }

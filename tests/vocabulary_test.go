@@ -19,7 +19,7 @@ var (
 
 	// notForPeople finds what the golden files have for programs, such as a story's script or a query, what a server has said, and
 	// the few sentences that use those words for something other than mail.
-	notForPeople = regexp.MustCompile(`(?m)^# (?:\d|[a-z]+ ).*$|^\d/\S+ \w+, \w+:|^\s*"\w+":|"expr": .*$|(?s)<style>.*?</style>|\d\.\d\.\d+ [^.|]*|` +
+	notForPeople = regexp.MustCompile(`(?m)^# (?:\d|[a-z]+ ).*$|^\d/\S+ \w+, \w+:|^\s*"expr": .*$|^\s*"\w+":|(?s)<style>.*?</style>|\d\.\d\.\d+ [^.|]*|` +
 		`(?m)^== .*$|not held against|(secret \w+|web\.yml) is missing|Alerts are not getting through`)
 )
 

@@ -60,7 +60,7 @@ var identifier = regexp.MustCompile(strings.Join([]string{
 	`-Name "?[\w ]+`,                 // a name that an example gives to something
 	`useradd .*`,                     // the same
 	`(?:class|id|name)="[^"]*"`,      // an attribute in HTML
-	`"?expr"?: .*`,                   // a query of a dashboard or an alert rule
+	`"?expr"?: (>-\n.*\n)?.*`,        // a query of a dashboard or an alert rule
 	`"[\w-]+"`,                       // a key or a constant in JSON
 	`(?m:^\| .mailquorum_.*\| )`,     // the labels of a metric
 	`X-Mailquorum-\w+|(?m:^Canary:)`, // where a test message carries its tag

@@ -5,6 +5,7 @@ import (
 
 	"mailquorum/internal/roster"
 	"mailquorum/probes"
+	"mailquorum/probes/reader"
 )
 
 // FindCanary returns a canary if it is in memory. Those that have failed or are old are only in the journal.
@@ -21,14 +22,16 @@ func (g *Region) finish(now time.Time, fl *flight) {
 	g.doubtLoss(now, r, fl)
 	g.observe(now, r, fl.Canary)
 	g.store(fl)
-	g.changes.Resolved = append(g.changes.Resolved, RoutedCanary{r.ID, fl.Canary})
+	g.changes.Resolved = append(g.changes.Resolved, RoutedCanary{r.ID, fl.Canary, fl.isRevised})
 	g.changes.IsUrgent = g.changes.IsUrgent || fl.Outcome != probes.Delivered
 
 	if !fl.Outcome.HasArrived() { // it may never come, so it waits in the journal
 		g.tracker.remove(fl)
 		return
 	}
-	r.Arrivals.record(fl.Canary)
+	if fl.Transit < reader.Patience {
+		r.stalled = time.Time{}
+	}
 	r.bounce = Trouble{}
 	if !fl.IsContent { // a sandbox adds hops, and may break signatures
 		g.learnPath(now, r, fl.Canary)
@@ -88,7 +91,7 @@ func (g *Region) storeJudged() {
 	for _, c := range g.observer.TakeJudged() {
 		g.changes.Store = append(g.changes.Store, c)
 		if c.HasFailed && c.Outcome.Open() && !c.IsScan {
-			g.changes.Overdue = append(g.changes.Overdue, RoutedCanary{g.byTrack[trackOf(c)].ID, c})
+			g.changes.Overdue = append(g.changes.Overdue, RoutedCanary{RouteID: g.byTrack[trackOf(c)].ID, Canary: c})
 		}
 	}
 }

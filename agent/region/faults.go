@@ -155,7 +155,7 @@ const handshakeMemory = time.Hour
 // findClue returns the clue of a route whose mail is missing, or zero.
 func (g *Region) findClue(r *route, handshake Trouble) Trouble {
 	clue := r.bounce
-	if clue.IsZero() && r.mailbox.IsPort && !r.Stalled.IsZero() && handshake.Since.After(r.Stalled.Add(-clockSkew)) {
+	if clue.IsZero() && r.mailbox.IsPort && !r.stalled.IsZero() && handshake.Since.After(r.stalled.Add(-clockSkew)) {
 		clue = handshake
 	}
 	if clue.IsZero() || g.observer.View(r.ID).Opinion != vote.Down {
@@ -182,8 +182,8 @@ func (g *Region) RecordUnverifiedBounce(mailbox int, mail reader.Sighting) (rout
 // isMissingMail reports whether a route is missing mail that it had sent before a bounce was written.
 func (g *Region) isMissingMail(r *route, bounce reader.Sighting) bool {
 	pending, age := g.tracker.pending(bounce.At, r.track)
-	if !r.Stalled.IsZero() {
-		age = max(age, bounce.At.Sub(r.Stalled))
+	if !r.stalled.IsZero() {
+		age = max(age, bounce.At.Sub(r.stalled))
 	} else if pending == 0 {
 		return false
 	}

@@ -5,11 +5,9 @@ import (
 	"time"
 
 	"mailquorum/agent/observer"
-	"mailquorum/internal/decision/excuse"
 	"mailquorum/internal/decision/vote"
 	"mailquorum/internal/roster"
 	"mailquorum/probes"
-	"mailquorum/probes/reader"
 )
 
 // route is what the region knows about one Route.
@@ -20,7 +18,7 @@ type route struct {
 	track           track
 	hasSecondSender bool // another address sends the same kind of canary for the service
 
-	Arrivals
+	stalled    time.Time // since when no accepted canary has arrived promptly, or zero
 	greylist   greylist
 	refusal    Trouble // of its account, by the submission server
 	bounce     Trouble // the newest unverified one since the last arrival
@@ -74,29 +72,9 @@ func (g *Region) RouteOf(c probes.Canary) (id RouteID, found bool) {
 	return id, false
 }
 
-// Arrivals says how a route's mail has arrived since the start.
-type Arrivals struct {
-	LastArrival time.Time     // zero if there was none
-	LastLatency time.Duration // of the most recently sent canary that has arrived
-	Stalled     time.Time     // since when no accepted canary has arrived promptly, or zero
-
-	lastSent time.Time // of the canary with LastLatency
-}
-
-func (a *Arrivals) record(c probes.Canary) {
-	a.LastArrival = c.Seen
-	isOvertaken := a.lastSent.After(c.Sent) && a.lastSent.Before(c.Seen)
-	if c.SetAside != excuse.Port && !isOvertaken {
-		a.LastLatency, a.lastSent = c.Latency, c.Sent
-	}
-	if c.Transit < reader.Patience {
-		a.Stalled = time.Time{}
-	}
-}
-
 // RouteStatus is what a route's newest canaries have shown.
 type RouteStatus struct {
-	Arrivals
+	Stalled    time.Time // since when no accepted canary has arrived promptly, or zero
 	Newest     vote.Vote // how its newest canary has fared, or why its mailbox cannot be read
 	CertExpiry time.Time // of the submission server, or zero
 
@@ -108,7 +86,7 @@ type RouteStatus struct {
 func (g *Region) RouteStatus(id RouteID) RouteStatus {
 	r := g.byID[id]
 	return RouteStatus{
-		Arrivals:         r.Arrivals,
+		Stalled:          r.stalled,
 		Newest:           g.observer.View(id),
 		CertExpiry:       r.certExpiry,
 		IsSendingRefused: r.Account != "" && g.observer.WasRefused(r.login()),

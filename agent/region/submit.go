@@ -104,7 +104,7 @@ func (g *Region) RecordSubmission(now time.Time, s *Submission, a Attempt) (prob
 			g.tracker.excludeOwnTime(fl, a.Stalled)
 		}
 		fl.Outcome, fl.Stage = probes.InFlight, probes.StageNone
-		r.Stalled = cmp.Or(r.Stalled, now)
+		r.stalled = cmp.Or(r.stalled, now)
 		g.observe(now, r, fl.Canary)
 	case err.Outcome == probes.Ambiguous:
 		fl.Outcome, fl.Stage = probes.Ambiguous, probes.StageData

@@ -54,6 +54,7 @@ type flight struct {
 	copies  []location // to tell a second sighting from a second copy
 
 	incomplete time.Time // when it was first seen without its attachment; zero: never
+	isRevised  bool      // its outcome is not its first
 }
 
 type location struct {
@@ -136,6 +137,7 @@ func (t *tracker) insertIfOpen(fl *flight) {
 }
 
 func (t *tracker) setOutcome(fl *flight, now time.Time, o probes.Outcome, stage probes.Stage) {
+	fl.isRevised = !fl.Resolved.IsZero()
 	fl.Outcome = o
 	fl.Stage = stage
 	fl.Resolved = now

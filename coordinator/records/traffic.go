@@ -70,6 +70,36 @@ func (rs *Records) ReadTraffic(services []string, r api.Range) (api.Traffic, err
 	return t, nil
 }
 
+// ReadFigures returns the figures of all services of the present configuration, as ReadTraffic has them for the last
+// day and the last 30 days.
+func (rs *Records) ReadFigures(now time.Time) (map[string]api.ServiceFigures, error) {
+	day, monthAgo := api.Range{From: now.Add(-roster.Day), To: now}, now.Add(-30*roster.Day)
+	incidents, err := rs.IncidentsBetween(monthAgo.Add(-downtime.Lead), now.Add(downtime.Lead))
+	if err != nil {
+		return nil, err
+	}
+
+	meter := rs.NewMeter(now)
+	all := map[string]api.ServiceFigures{}
+	for _, service := range rs.Node.Roster.Services {
+		spans, err := meter.Measure(service.Name, monthAgo.Add(-downtime.Lead), now)
+		if err != nil {
+			return nil, err
+		}
+		s, err := rs.readService(service.Name, day, nil)
+		if err != nil {
+			return nil, err
+		}
+
+		spans = downtime.Assign(spans, service, incidents)
+		all[service.Name] = api.ServiceFigures{
+			Day:   s.Count(day, downtime.Clip(spans, day.From, now)),
+			Month: traffic.AddUp(downtime.Clip(spans, monthAgo, now)),
+		}
+	}
+	return all, nil
+}
+
 func (rs *Records) readService(name string, r api.Range, incidents []api.Incident) (s traffic.Service, err error) {
 	s = traffic.Service{Name: name, Watch: downtime.Watch{Now: time.Now()}, Incidents: incidentsOf(name, incidents)}
 	if s.Watch.Lanes, err = rs.ReadLanes(name, r.From, r.To.Add(roster.TrackedFor)); err != nil {

@@ -95,7 +95,8 @@ func (s *server) apiEndpoints() []endpoint {
 		method: "POST",
 		path:   "/api/v1/remarks",
 		about: "Add a remark at all coordinators; needs the token, or a login, which then names the author. " +
-			"A domain among the services stands for all of its mail",
+			"A domain among the services stands for all of its mail. A silence, maintenance or test alert needs from and until. " +
+			"Only the pager can add one of the kind alert_acknowledged",
 		body:   api.Remark{},
 		answer: api.Remark{},
 		handle: s.postRemark,

@@ -212,13 +212,7 @@ func (p *domainPart) listFigures(v api.Service, t api.DirectionTraffic) (figures
 
 // describeAgreement says how many regions see a service's trouble, or returns "" if it has none.
 func describeAgreement(v api.Service) string {
-	seeing := 0
-	for _, g := range v.Regions {
-		if sight := v.SightOf(g); sight == api.SightDown || sight == api.SightSlow {
-			seeing++
-		}
-	}
-
+	seeing := v.CountFailingRegions()
 	switch {
 	case v.N < 2, seeing == 0 && !v.IsFailing():
 		return ""

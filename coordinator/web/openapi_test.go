@@ -106,6 +106,22 @@ func addEnums(t *testing.T, schemas map[string]any) {
 	}
 }
 
+// withoutOptional removes the fields with the option omitzero, which the library does not know, from those that a
+// schema requires.
+func withoutOptional(schema map[string]any, typ reflect.Type) map[string]any {
+	optional := map[any]bool{}
+	for _, f := range reflect.VisibleFields(typ) {
+		name, options, _ := strings.Cut(f.Tag.Get("json"), ",")
+		isSetByServer := typ == reflect.TypeFor[api.Remark]() && (name == "id" || name == "made")
+		optional[name] = options == "omitzero" || isSetByServer
+	}
+
+	if required, ok := schema["required"].([]any); ok {
+		schema["required"] = slices.DeleteFunc(required, func(name any) bool { return optional[name] })
+	}
+	return schema
+}
+
 // describe makes the OpenAPI document out of the endpoints and their types.
 func describe(t *testing.T) []byte {
 	t.Helper()
@@ -126,7 +142,17 @@ func describe(t *testing.T) []byte {
 
 	// Generated clients use the names of the schemas, so those stay when a Go type is renamed.
 	published := map[string]string{"Table": "VoteTable", "Row": "Ballot", "Impact": "Scope"}
-	reflector.Namer = func(x reflect.Type) string { return published[x.Name()] }
+	types := map[string]reflect.Type{} // by the name of their schema
+	reflector.Namer = func(x reflect.Type) string {
+		if name := published[x.Name()]; name != "" {
+			types[name] = x
+			return name
+		}
+		if x.Kind() == reflect.Struct {
+			types[x.Name()] = x
+		}
+		return ""
+	}
 
 	schema := func(v any) any {
 		typ, list := reflect.TypeOf(v), false
@@ -140,11 +166,13 @@ func describe(t *testing.T) []byte {
 		var s struct {
 			Defs map[string]any `json:"$defs"`
 		}
-		if err := json.Unmarshal([]byte(strings.ReplaceAll(string(b), "#/$defs/", "#/components/schemas/")), &s); err != nil {
+		// Go writes an empty list as null.
+		fix := strings.NewReplacer("#/$defs/", "#/components/schemas/", `"type":"array"`, `"type":["array","null"]`)
+		if err := json.Unmarshal([]byte(fix.Replace(string(b))), &s); err != nil {
 			t.Fatal(err)
 		}
 		for name, def := range s.Defs {
-			schemas[name] = def
+			schemas[name] = withoutOptional(def.(map[string]any), types[name])
 		}
 		ref := map[string]any{"$ref": "#/components/schemas/" + typ.Name()}
 		if list {
@@ -254,7 +282,8 @@ func TestOpenAPI(t *testing.T) {
 
 type schema struct {
 	Ref        string `json:"$ref"`
-	Type       string
+	Type       any    // a string, or a list of them
+	Required   []string
 	Enum       []string
 	Properties map[string]schema
 	Items      *schema
@@ -270,6 +299,11 @@ func holds(t *testing.T, path string, all map[string]schema, s schema, v any) {
 	switch v := v.(type) {
 	case map[string]any:
 		kind = "object"
+		for _, name := range s.Required {
+			if _, exists := v[name]; !exists {
+				t.Errorf("the answer lacks %s.%s, which openapi.json requires", path, name)
+			}
+		}
 		for name, x := range v {
 			if p, ok := s.Properties[name]; ok {
 				holds(t, path+"."+name, all, p, x)
@@ -294,9 +328,9 @@ func holds(t *testing.T, path string, all map[string]schema, s schema, v any) {
 			kind = "integer"
 		}
 	case nil:
-		kind = s.Type
+		kind = "null"
 	}
-	if kind != s.Type {
+	if !strings.Contains(fmt.Sprint(s.Type), kind) {
 		t.Errorf("type of %s in the answer = %q, want %q as in openapi.json", path, kind, s.Type)
 	}
 }

@@ -1,5 +1,5 @@
 # promtool test rules dashboards/testdata/alerts.yml
-# The first test has recorded data; the others are written by hand. "1+0x5" is six samples of 1.
+# The first test has recorded data; the others are written by hand. "1+0x5" is six samples of 1, and "_x5" is five without one.
 rule_files: [../alerts.yml]
 evaluation_interval: 15s
 tests:
@@ -7,28 +7,28 @@ tests:
   - name: a real outage fires one alert
     interval: 15s
     input_series:
-      - {series: 'mailquorum_service_state{instance="ap-south",job="mailquorum",service="inbound",state="degraded"}', values: 0+0x32 1+0x6 0+0x16}
-      - {series: 'mailquorum_service_state{instance="ap-south",job="mailquorum",service="inbound",state="down"}', values: 0+0x8 1+0x23 0+0x23}
-      - {series: 'mailquorum_service_state{instance="ap-south",job="mailquorum",service="inbound",state="recovering"}', values: 0+0x39 1+0x4 0+0x11}
-      - {series: 'mailquorum_service_state{instance="ap-south",job="mailquorum",service="inbound",state="suspected"}', values: 0+0x7 1 0+0x47}
-      - {series: 'mailquorum_service_state{instance="ap-south",job="mailquorum",service="inbound",state="up"}', values: 1+0x7 0+0x36 1+0x11}
-      - {series: 'mailquorum_service_state{instance="eu-west",job="mailquorum",service="inbound",state="degraded"}', values: 0+0x32 1+0x6 0+0x16}
-      - {series: 'mailquorum_service_state{instance="eu-west",job="mailquorum",service="inbound",state="down"}', values: 0+0x8 1+0x23 0+0x23}
-      - {series: 'mailquorum_service_state{instance="eu-west",job="mailquorum",service="inbound",state="recovering"}', values: 0+0x39 1+0x4 0+0x11}
-      - {series: 'mailquorum_service_state{instance="eu-west",job="mailquorum",service="inbound",state="suspected"}', values: 0+0x7 1 0+0x47}
-      - {series: 'mailquorum_service_state{instance="eu-west",job="mailquorum",service="inbound",state="up"}', values: 1+0x7 0+0x36 1+0x11}
-      - {series: 'mailquorum_service_state{instance="us-east",job="mailquorum",service="inbound",state="degraded"}', values: 0+0x32 1+0x6 0+0x16}
-      - {series: 'mailquorum_service_state{instance="us-east",job="mailquorum",service="inbound",state="down"}', values: 0+0x8 1+0x23 0+0x23}
-      - {series: 'mailquorum_service_state{instance="us-east",job="mailquorum",service="inbound",state="recovering"}', values: 0+0x39 1+0x4 0+0x11}
-      - {series: 'mailquorum_service_state{instance="us-east",job="mailquorum",service="inbound",state="suspected"}', values: 0+0x7 1 0+0x47}
-      - {series: 'mailquorum_service_state{instance="us-east",job="mailquorum",service="inbound",state="up"}', values: 1+0x7 0+0x36 1+0x11}
-      - {series: 'mailquorum_pages_waiting{instance="us-east",job="mailquorum"}', values: 0+0x56}
+      - {series: 'mailquorum_service_state{instance="ap-south",job="mailquorum",domain="example.com",direction="inbound",service="inbound",state="degraded"}', values: _x33 1+0x6 stale _x16}
+      - {series: 'mailquorum_service_state{instance="ap-south",job="mailquorum",domain="example.com",direction="inbound",service="inbound",state="down"}', values: _x9 1+0x23 stale _x23}
+      - {series: 'mailquorum_service_state{instance="ap-south",job="mailquorum",domain="example.com",direction="inbound",service="inbound",state="recovering"}', values: _x40 1+0x4 stale _x11}
+      - {series: 'mailquorum_service_state{instance="ap-south",job="mailquorum",domain="example.com",direction="inbound",service="inbound",state="suspected"}', values: _x8 1 stale _x47}
+      - {series: 'mailquorum_service_state{instance="ap-south",job="mailquorum",domain="example.com",direction="inbound",service="inbound",state="up"}', values: 1+0x7 stale _x36 1+0x11}
+      - {series: 'mailquorum_service_state{instance="eu-west",job="mailquorum",domain="example.com",direction="inbound",service="inbound",state="degraded"}', values: _x33 1+0x6 stale _x16}
+      - {series: 'mailquorum_service_state{instance="eu-west",job="mailquorum",domain="example.com",direction="inbound",service="inbound",state="down"}', values: _x9 1+0x23 stale _x23}
+      - {series: 'mailquorum_service_state{instance="eu-west",job="mailquorum",domain="example.com",direction="inbound",service="inbound",state="recovering"}', values: _x40 1+0x4 stale _x11}
+      - {series: 'mailquorum_service_state{instance="eu-west",job="mailquorum",domain="example.com",direction="inbound",service="inbound",state="suspected"}', values: _x8 1 stale _x47}
+      - {series: 'mailquorum_service_state{instance="eu-west",job="mailquorum",domain="example.com",direction="inbound",service="inbound",state="up"}', values: 1+0x7 stale _x36 1+0x11}
+      - {series: 'mailquorum_service_state{instance="us-east",job="mailquorum",domain="example.com",direction="inbound",service="inbound",state="degraded"}', values: _x33 1+0x6 stale _x16}
+      - {series: 'mailquorum_service_state{instance="us-east",job="mailquorum",domain="example.com",direction="inbound",service="inbound",state="down"}', values: _x9 1+0x23 stale _x23}
+      - {series: 'mailquorum_service_state{instance="us-east",job="mailquorum",domain="example.com",direction="inbound",service="inbound",state="recovering"}', values: _x40 1+0x4 stale _x11}
+      - {series: 'mailquorum_service_state{instance="us-east",job="mailquorum",domain="example.com",direction="inbound",service="inbound",state="suspected"}', values: _x8 1 stale _x47}
+      - {series: 'mailquorum_service_state{instance="us-east",job="mailquorum",domain="example.com",direction="inbound",service="inbound",state="up"}', values: 1+0x7 stale _x36 1+0x11}
+      - {series: 'mailquorum_notifications_waiting{instance="us-east",job="mailquorum"}', values: 0+0x56}
     alert_rule_test:
       - {eval_time: 4m, alertname: MailquorumOutage, exp_alerts: []}
       - eval_time: 4m15s
         alertname: MailquorumOutage
         exp_alerts: &outage
-          - exp_labels: {severity: critical, job: mailquorum, service: inbound}
+          - exp_labels: {severity: critical, job: mailquorum, domain: example.com, direction: inbound, service: inbound}
             exp_annotations:
               summary: "inbound is down"
               description: A quorum of regions sees that mail does not get through.
@@ -43,8 +43,8 @@ tests:
   - name: lesser trouble must last
     interval: 1m
     input_series:
-      - {series: 'mailquorum_service_state{instance="eu",service="mx",state="degraded"}', values: 1+0x11 0+0x5}
-      - {series: 'mailquorum_service_state{instance="eu",service="relay",state="regional"}', values: 1+0x6 0+0x5}
+      - {series: 'mailquorum_service_state{instance="eu",service="mx",state="degraded"}', values: 1+0x11 stale _x5}
+      - {series: 'mailquorum_service_state{instance="eu",service="relay",state="regional"}', values: 1+0x6 stale _x5}
     alert_rule_test:
       - {eval_time: 9m, alertname: MailquorumDegraded, exp_alerts: []}
       - eval_time: 10m
@@ -70,9 +70,9 @@ tests:
   - name: our account is refused, and the state goes from unknown to blind
     interval: 1m
     input_series:
-      - {series: 'mailquorum_service_state{instance="eu",service="mx",state="unknown"}', values: 1+0x5 0+0x10}
-      - {series: 'mailquorum_service_state{instance="eu",service="mx",state="blind"}', values: 0+0x5 1+0x5 0+0x4}
-      - {series: 'mailquorum_region_vote{instance="eu",service="mx",region="us",opinion="account"}', values: 1+0x11 0+0x4}
+      - {series: 'mailquorum_service_state{instance="eu",service="mx",state="unknown"}', values: 1+0x5 stale _x10}
+      - {series: 'mailquorum_service_state{instance="eu",service="mx",state="blind"}', values: _x6 1+0x5 stale _x4}
+      - {series: 'mailquorum_account_refused{instance="eu",service="mx",region="us"}', values: 1+0x11 stale _x4}
     alert_rule_test:
       - {eval_time: 4m, alertname: MailquorumAccount, exp_alerts: []}
       - eval_time: 5m
@@ -99,10 +99,10 @@ tests:
     interval: 1m
     input_series:
       - {series: 'mailquorum_service_state{instance="ap",service="mx",state="blind"}', values: 1+0x15}
-      - {series: 'mailquorum_service_state{instance="eu",service="mx",state="blind"}', values: 0+0x15}
-      - {series: 'mailquorum_peer_heard{instance="eu",node="ap"}', values: 0+0x15}
-      - {series: 'mailquorum_peer_heard{instance="eu",node="us"}', values: 1+0x15}
-      - {series: 'mailquorum_peer_heard{instance="ap",node="us"}', values: 0+0x15}
+      - {series: 'mailquorum_service_state{instance="eu",service="mx",state="up"}', values: 1+0x15}
+      - {series: 'mailquorum_node_reporting{instance="eu",node="ap"}', values: 0+0x15}
+      - {series: 'mailquorum_node_reporting{instance="eu",node="us"}', values: 1+0x15}
+      - {series: 'mailquorum_node_reporting{instance="ap",node="us"}', values: 0+0x15}
     alert_rule_test:
       - {eval_time: 15m, alertname: MailquorumBlind, exp_alerts: []}
       - {eval_time: 4m, alertname: MailquorumNodeSilent, exp_alerts: []}
@@ -118,8 +118,8 @@ tests:
   - name: all nodes die and return
     interval: 1m
     input_series:
-      - {series: 'mailquorum_pages_waiting{job="mailquorum",instance="eu"}', values: 0 stale _x6 0+0x4}
-      - {series: 'mailquorum_pages_waiting{job="mailquorum-2",instance="us"}', values: 0+0x12} # another monitor stays
+      - {series: 'mailquorum_notifications_waiting{job="mailquorum",instance="eu"}', values: 0 stale _x6 0+0x4}
+      - {series: 'mailquorum_notifications_waiting{job="mailquorum-2",instance="us"}', values: 0+0x12} # another monitor stays
       - {series: 'up{job="mailquorum",instance="eu"}', values: 1 0+0x6 1+0x4}
       - {series: 'up{job="other",instance="db"}', values: 0+0x12}
     alert_rule_test:
@@ -151,48 +151,48 @@ tests:
   - name: an alert cannot be delivered
     interval: 1m
     input_series:
-      - {series: 'mailquorum_pages_waiting{instance="eu"}', values: 1+0x6 0+0x5}
-      - {series: 'mailquorum_pages_waiting{instance="us"}', values: 0+0x12}
+      - {series: 'mailquorum_notifications_waiting{instance="eu"}', values: 1+0x6 0+0x5}
+      - {series: 'mailquorum_notifications_waiting{instance="us"}', values: 0+0x12}
     alert_rule_test:
-      - {eval_time: 4m, alertname: MailquorumPageWaits, exp_alerts: []}
+      - {eval_time: 4m, alertname: MailquorumNotificationWaits, exp_alerts: []}
       - eval_time: 5m
-        alertname: MailquorumPageWaits
+        alertname: MailquorumNotificationWaits
         exp_alerts:
           - exp_labels: {severity: critical}
             exp_annotations:
               summary: "A notification cannot be delivered"
               description: A destination has not accepted it for five minutes. Call the on-call person yourself.
               runbook_url: file:///usr/share/doc/mailquorum/RUNBOOK.md#page-waits
-      - {eval_time: 10m, alertname: MailquorumPageWaits, exp_alerts: []}
+      - {eval_time: 10m, alertname: MailquorumNotificationWaits, exp_alerts: []}
 
   - name: a disk is full, then refuses one write, and another is damaged
     interval: 1m
     input_series:
-      - {series: 'mailquorum_unjournaled{instance="eu"}', values: 0 1 1 0+0x20}
-      - {series: 'mailquorum_journal_errors_total{instance="eu"}', values: 0+0x9 1+0x12}
-      - {series: 'mailquorum_journal_damaged{instance="us"}', values: 0 1 1 0+0x5}
+      - {series: 'mailquorum_database_unwritable{instance="eu"}', values: 0 1 1 0+0x20}
+      - {series: 'mailquorum_database_write_errors_total{instance="eu"}', values: 0+0x9 1+0x12}
+      - {series: 'mailquorum_database_damaged{instance="us"}', values: 0 1 1 0+0x5}
     alert_rule_test:
-      - {eval_time: 1m, alertname: MailquorumUnjournaled, exp_alerts: []}
+      - {eval_time: 1m, alertname: MailquorumDatabaseUnwritable, exp_alerts: []}
       - eval_time: 2m
-        alertname: MailquorumUnjournaled
+        alertname: MailquorumDatabaseUnwritable
         exp_alerts: &unjournaled
           - exp_labels: {severity: warning, instance: eu}
             exp_annotations:
               summary: "eu cannot write its database"
               description: The node works from memory. Repair the disk before you restart it.
               runbook_url: file:///usr/share/doc/mailquorum/RUNBOOK.md#unjournaled
-      - {eval_time: 6m, alertname: MailquorumUnjournaled, exp_alerts: []}
-      - {eval_time: 12m, alertname: MailquorumUnjournaled, exp_alerts: *unjournaled}
-      - {eval_time: 0m, alertname: MailquorumJournalDamaged, exp_alerts: []}
+      - {eval_time: 6m, alertname: MailquorumDatabaseUnwritable, exp_alerts: []}
+      - {eval_time: 12m, alertname: MailquorumDatabaseUnwritable, exp_alerts: *unjournaled}
+      - {eval_time: 0m, alertname: MailquorumDatabaseDamaged, exp_alerts: []}
       - eval_time: 1m
-        alertname: MailquorumJournalDamaged
+        alertname: MailquorumDatabaseDamaged
         exp_alerts:
           - exp_labels: {severity: warning, instance: us}
             exp_annotations:
               summary: "us has replaced a damaged database"
               description: Its disk may be failing.
               runbook_url: file:///usr/share/doc/mailquorum/RUNBOOK.md#journal-damaged
-      - {eval_time: 6m, alertname: MailquorumJournalDamaged, exp_alerts: []}
+      - {eval_time: 6m, alertname: MailquorumDatabaseDamaged, exp_alerts: []}
 
   - name: one host refuses a version for ten minutes, another for two
     interval: 1m

@@ -48,6 +48,16 @@ func (s Service) SightOf(g Region) Sight {
 	return SightWaiting
 }
 
+// CountFailingRegions returns how many of the service's regions see its mail fail, or arrive late.
+func (s Service) CountFailingRegions() (n int) {
+	for _, g := range s.Regions {
+		if sight := s.SightOf(g); sight == SightDown || sight == SightSlow {
+			n++
+		}
+	}
+	return n
+}
+
 // qualifyUp returns SightUp for an up vote only if nothing newer speaks against it.
 func (s Service) qualifyUp(g Region) Sight {
 	votesUp := 0

@@ -54,6 +54,12 @@ type DirectionTraffic struct {
 	LastArrival time.Time // of the messages that were sent in the range, follow-ups too; zero if none has arrived
 }
 
+// ServiceFigures are the figures of one service that the metrics have.
+type ServiceFigures struct {
+	Day   DirectionTraffic // of the last 24 hours, as Service.Count of package traffic returns it
+	Month Uptime           // of the last 30 days
+}
+
 // IncidentSpan is a Span with the ID of the incident in which it lies, which may be "".
 type IncidentSpan struct {
 	Span

@@ -8,6 +8,7 @@ import (
 	"io"
 	"net/http"
 	"runtime"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -65,11 +66,8 @@ func (m *Metrics) Histogram(name string, values ...string) *metrics.PrometheusHi
 	return m.set.GetOrCreatePrometheusHistogramExt(m.seriesName(name, Histogram, values), latencyBuckets)
 }
 
-// Value is a gauge that its owner sets.
-type Value = metrics.Gauge
-
 // Gauge registers a gauge of these label values, at zero. Call it once for each.
-func (m *Metrics) Gauge(name string, values ...string) *Value {
+func (m *Metrics) Gauge(name string, values ...string) *metrics.Gauge {
 	return m.set.NewGauge(m.seriesName(name, Gauge, values), nil)
 }
 
@@ -98,6 +96,11 @@ func (set SetGauge) Bool(name string, is bool, values ...string) {
 	} else {
 		set(name, 0, values...)
 	}
+}
+
+// With returns a SetGauge that puts some label values before the others.
+func (set SetGauge) With(first ...string) SetGauge {
+	return func(name string, value float64, values ...string) { set(name, value, slices.Concat(first, values)...) }
 }
 
 // AddCollector calls collect at each scrape, possibly concurrently. Use it for gauges that come

@@ -29,16 +29,16 @@ func TestFamiliesAreWellFormed(t *testing.T) {
 
 func TestExpositionHasHelpForEverySeries(t *testing.T) {
 	m := NewMetrics("test")
-	m.Counter("mailquorum_foreign_tags_total", `box "a"`, "eu").Inc()
+	m.Counter("mailquorum_foreign_canaries_total", `box "a"`, "eu").Inc()
 	m.Histogram("mailquorum_canary_latency_seconds", "r", "s", "eu").Update(3)
-	m.Gauge("mailquorum_mesh_members").Set(4)
+	m.Gauge("mailquorum_mesh_links").Set(4)
 	var b bytes.Buffer
 	m.WritePrometheus(&b)
 	for _, want := range []string{
 		"# TYPE mailquorum_canary_latency_seconds histogram\nmailquorum_canary_latency_seconds_bucket{provider=\"r\",direction=\"s\",region=\"eu\",le=\"0.005\"} 0\n",
 		`mailquorum_canary_latency_seconds_bucket{provider="r",direction="s",region="eu",le="4"} 1`,
-		`mailquorum_foreign_tags_total{mailbox="box \"a\"",region="eu"} 1`,
-		"# HELP mailquorum_mesh_members Nodes that the mesh believes reachable, this one included.\n# TYPE mailquorum_mesh_members gauge\nmailquorum_mesh_members 4\n",
+		`mailquorum_foreign_canaries_total{mailbox="box \"a\"",region="eu"} 1`,
+		"# HELP mailquorum_mesh_links Connected peers. An agent connects to the coordinators, a coordinator to all nodes.\n# TYPE mailquorum_mesh_links gauge\nmailquorum_mesh_links 4\n",
 	} {
 		if !strings.Contains(b.String(), want) {
 			t.Errorf("missing in the exposition: %q", want)

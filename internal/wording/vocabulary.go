@@ -44,7 +44,7 @@ func StateLabel(s api.Service) string {
 	case s.IsFailing():
 		return string(conditionOf(s))
 	case s.State == api.Up && !s.IsHealthy():
-		return because(verdict.Working, "with a warning")
+		return because(verdict.Working, withWarning)
 	case s.State == api.Unknown && s.Account != "":
 		return stateWords[api.Blind]
 	}

@@ -3,6 +3,7 @@
 package cluster
 
 import (
+	"encoding/binary"
 	"fmt"
 	"math/rand/v2"
 	"testing"
@@ -41,6 +42,44 @@ func TestCostOfPages(t *testing.T) {
 	})
 }
 
+// TestCostOfMetrics prints what the status page's figures in the metrics add to the CPU of a settled host with a month
+// of history. A scrape has them read every 12 minutes.
+func TestCostOfMetrics(t *testing.T) {
+	if *costDomains == 0 {
+		t.Skip("make bench runs it")
+	}
+
+	inWorld(t, CustomersFile(*costDomains), func(b *bubble) {
+		fmt.Printf("| metrics, %d domains and a month | measured | aim | load average |\n|---|---|---|---|\n", *costDomains)
+		time.Sleep(12 * time.Hour) // a reading costs more as the day goes on
+		b.must(b.StartCluster(b.Context()))
+		for _, h := range b.Hosts {
+			b.addPast(h, 30*day)
+		}
+		hasFigures := func() bool { _, exists := b.scrape(measured).sum("uptime_ratio"); return exists }
+		b.within(20*time.Minute, "the first reading, which measures the whole month", hasFigures)
+		time.Sleep(4 * time.Minute)
+
+		const period = 12 * time.Minute
+		settled := b.cpuTime(func() { time.Sleep(period) }) / time.Duration(len(b.Hosts))
+		scrape := func(want bool) time.Duration {
+			return b.cpuTime(func() {
+				if hasFigures() != want {
+					b.Fatal("the figures were not read between the two scrapes")
+				}
+				time.Sleep(time.Second)
+			})
+		}
+		reading, plain := scrape(false), scrape(true)
+
+		b.printRow("a host in 12 minutes, without scrapes", 1000*settled.Seconds(), 0, "CPU-ms")
+		b.printRow("a scrape", 1000*plain.Seconds(), 0, "CPU-ms")
+		b.printRow("a reading of the figures", 1000*(reading-plain).Seconds(), 0, "CPU-ms")
+		b.printRow("which adds", 100*(reading-plain).Seconds()/settled.Seconds(), 10, "%")
+		b.printRow("series", b.countSeries(), 20000, "series")
+	})
+}
+
 // measureViews prints the CPU time of each page when it reads the history, and when it shares that reading.
 func (b *bubble) measureViews(state string, paths []string) {
 	for _, path := range paths {
@@ -56,7 +95,7 @@ func (b *bubble) measureViews(state string, paths []string) {
 }
 
 // addPast fills a host's history with the scheduled test messages of some time before now, and returns their number.
-// All have arrived, and their details are gone.
+// All have arrived, and their details are gone. Hosts that are filled at the same moment get the same messages.
 func (b *bubble) addPast(h *Host, length time.Duration) (messages int) {
 	ro := b.roster()
 	random := rand.New(rand.NewPCG(1, 1))
@@ -67,7 +106,7 @@ func (b *bubble) addPast(h *Host, length time.Duration) (messages int) {
 		for n, age := 0, s.Interval+time.Duration(random.Int64N(int64(s.Interval))); age < length; n, age = n+1, age+s.Interval {
 			e := history.Entry{Node: roster.Node{Name: batch.Node, Region: ro.Regions[n%len(ro.Regions)].Name}}
 			e.Canary = probes.Canary{
-				ID:      probes.NewID(),
+				ID:      probes.ID(binary.BigEndian.AppendUint64(make([]byte, 8), random.Uint64())),
 				Service: s.Name,
 				Route:   s.Routes[n/len(ro.Regions)%len(s.Routes)].Name,
 				Outcome: probes.Delivered,

@@ -110,7 +110,7 @@ func (b *bubble) spendFollowUps(r *rand.Rand) {
 	b.wantNoAlert()
 }
 
-var inboundFollowUps = regexp.MustCompile(`mailquorum_canaries_sent_total\{.*"inbound",kind="confirm".*\} (\d+)`)
+var inboundFollowUps = regexp.MustCompile(`mailquorum_canaries_sent_total\{.*"inbound",kind="follow_up".*\} (\d+)`)
 
 func (b *bubble) countInboundFollowUps() (sum int) {
 	for _, h := range b.Hosts {

@@ -174,10 +174,6 @@ func (v view) check(t *testing.T) {
 	}
 
 	m := in.Mail
-	for fate, n := range map[string]int{"sent": m.Sent, "delayed": m.Delayed, "awaited": m.Awaited, "missing": m.Missing, "lost": m.Lost} {
-		says("metrics", v.bodies["/metrics"], fmt.Sprintf(`mailquorum_incident_canaries{service=%q,fate=%q} %d `, cluster.Internal, fate, n))
-	}
-	says("metrics", v.bodies["/metrics"], fmt.Sprintf(`mailquorum_incident_longest_delay_seconds{service=%q} %g `, cluster.Internal, m.Longest.Seconds()))
 	if len(v.Canaries) != m.Sent {
 		t.Errorf("%s lists %d of %d mails", v.Node, len(v.Canaries), m.Sent)
 	}

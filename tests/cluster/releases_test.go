@@ -183,6 +183,9 @@ func describeMessage(c probes.Canary) string {
 		c.ID, c.Route, c.Sent.UnixMilli(), c.Latency, c.Outcome, c.Stage, c.Reply.Text, c.Confirm, c.IsContent, c.IsScan, c.HasFailed, c.SetAside, len(c.Hops))
 }
 
+// storedKinds gives events the names that the archives of the releases have.
+var storedKinds = strings.NewReplacer(api.ProviderConfirmed, "acknowledged", api.Acknowledged, "answered")
+
 func describeIncident(in api.Incident) string {
 	text := fmt.Sprintf("%s %s %s of %v alerts=%d false-alarm=%t", in.ID, in.State, in.Level, in.Services, in.Alerts, in.IsFalseAlarm())
 	for _, t := range []time.Time{in.Opened, in.Alerted, in.Acknowledged, in.ProviderConfirmed, in.Closed, in.Resolved} {
@@ -195,7 +198,7 @@ func describeIncident(in api.Incident) string {
 		}
 	}
 	for _, e := range sortTimeline(in).Timeline {
-		text += fmt.Sprintf("\n  %d %s %s", e.At.Unix(), e.What, e.Text)
+		text += fmt.Sprintf("\n  %d %s %s", e.At.Unix(), storedKinds.Replace(string(e.What)), e.Text)
 	}
 	return text
 }

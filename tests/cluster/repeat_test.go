@@ -16,7 +16,7 @@ import (
 func (b *bubble) repaired() (n int) {
 	b.Helper()
 	add := func(m *telemetry.Metrics) {
-		const name = "\nmailquorum_mesh_repaired_total "
+		const name = "\nmailquorum_mesh_recovered_messages_total "
 		var text bytes.Buffer
 		m.WritePrometheus(&text)
 		_, rest, found := bytes.Cut(text.Bytes(), []byte(name))

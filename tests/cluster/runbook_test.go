@@ -509,7 +509,7 @@ func TestADamagedDatabaseIsReplacedAndRefilled(t *testing.T) {
 
 		h.Start()
 		b.awaitAllUp()
-		b.within(0, "the alert's metric", func() bool { return b.hasMetric("us-east", "mailquorum_journal_damaged", 1) })
+		b.within(0, "the alert's metric", func() bool { return b.hasMetric("us-east", "mailquorum_database_damaged", 1) })
 		for _, path := range databases {
 			_, err := os.Stat(path + ".damaged")
 			b.must(err)
@@ -518,14 +518,15 @@ func TestADamagedDatabaseIsReplacedAndRefilled(t *testing.T) {
 
 		b.must(h.Stop())
 		h.Start()
-		b.within(time.Minute, "the alert's end", func() bool { return b.hasMetric("us-east", "mailquorum_journal_damaged", 0) })
+		b.within(time.Minute, "the alert's end", func() bool { return b.hasMetric("us-east", "mailquorum_database_damaged", 0) })
 	})
 }
 
 // dashboards/testdata tests the alert rule on this metric.
 func TestTheEndOfAServersCertificateIsAMetric(t *testing.T) {
 	onOneHost(t, smallFile, func(b *bubble, _ *Host) {
-		const metric = `mailquorum_submission_certificate_expiry_timestamp_seconds{route="` + Internal + `",service="` + Internal + `",region="eu-west"}`
+		const metric = `mailquorum_submission_certificate_expiry_timestamp_seconds{route="` + Internal + `",service="` + Internal +
+			`",domain="` + Domain + `",direction="internal",region="eu-west"}`
 		end := time.Now().Add(6 * 24 * time.Hour)
 		cert, err := b.CA.LeafUntil(end, b.Tenant.Hostname())
 		b.must(err)

@@ -83,7 +83,7 @@ func TestMailThatTooFewRegionsCanJudgeIsNotConfirmed(t *testing.T) {
 		b.wantText("/", "Outbound mail unknown", "example.test: inbound mail is stuck. Call Acme first. Mail to example.test is stuck at",
 			"If it is not theirs, try relay.test, then tenant.test.")
 		b.wantText(incidentPage, "Outbound mail unknown", "Internal mail not affected")
-		b.wantText("/metrics", `service="`+Outbound+`",state="not_confirmed"} 1`)
+		b.wantText("/metrics", `direction="outbound",provider="acme",state="not_confirmed",condition="unknown"} 1`)
 		if isUp := b.readPublicRows("eu-west"); isUp[Inbound] || isUp[Outbound] || !isUp[Internal] {
 			b.Errorf("want only internal email to be shown as working: %v", isUp)
 		}

@@ -79,7 +79,7 @@ func (n *node) unjournaled(at string) bool {
 	}
 	defer res.Body.Close()
 	b, err := io.ReadAll(res.Body)
-	return err == nil && strings.Contains(string(b), "\nmailquorum_unjournaled 1\n")
+	return err == nil && strings.Contains(string(b), "\nmailquorum_database_unwritable 1\n")
 }
 
 // TestFullDisk fills the disks of two agents and two coordinators: of one each while it runs, and of

@@ -13,7 +13,6 @@ import (
 	"testing"
 	"time"
 
-	"mailquorum/internal/api"
 	"mailquorum/tests/fake/pagersim"
 )
 
@@ -29,39 +28,51 @@ func (s screen) with(changes screen) screen {
 }
 
 const (
-	incidentPanel       = "Test messages of the newest incident, follow-ups included"
+	tablePanel          = "Each direction, the worst first"
+	viewsPanel          = "The verdict, and what each region sees"
+	lossPanel           = "Loss: not arrived in time or refused, share of 30 minutes"
+	regionalLossPanel   = "Loss by region: not arrived in time or refused, share of 30 minutes"
+	stagesPanel         = "Stages of the submission, over all domains of this provider"
+	authenticationPanel = "Authentication, over all domains of this provider"
 	notificationsPanel  = "Notifications in this time range"
-	authenticationPanel = "Authentication results in five minutes"
-	marginPanel         = "Regions to spare above the quorum"
 )
 
+// healthyScreen only requires that the figures of the history are there. The cluster tests compare them with the page.
 var healthyScreen = screen{
-	"Alerts":                             "",
-	"Incidents":                          "",
-	"State":                              "mail: working",
-	"Services":                           "working: 1; other: 0",
-	"Suspects":                           "", // a single route has no providers
-	"States over time":                   "mail: working",
-	"Time since the last arrival":        "mail: 0 to 8",
-	"Latest delivery time":               "mail: 0.001 to 4",
-	"Delivery time":                      "mail none: 0.001 to 4",
-	marginPanel:                          "mail: 1",
-	"What each region sees":              "mail {eu-west,us-east,ap-south}: working",
-	"Failing stage and reply":            "",
-	"Delivery time by region":            "{eu-west,us-east,ap-south}: 0.001 to 4",
-	"Stage times":                        "{resolve,connect,tls,auth,envelope,data}: 0 to 4",
-	authenticationPanel:                  "mail none spf=pass: some",
-	"Days until the certificate expires": "mail: 3649",
-	"Nodes":                              "{eu-west,us-east,ap-south}: answers",
-	"Notifications waiting":              "waiting: 0",
-	"Nodes by version":                   ".+: 3",
-	"Reports":                            "{eu-west,us-east,ap-south}: heard",
-	"Journals":                           "{eu-west,us-east,ap-south}: writable",
-	"Controls":                           "{eu-west,us-east,ap-south} .*control{1,2,3}.*: passes",
-	notificationsPanel:                   "",
-	"Mesh links":                         "{eu-west,us-east,ap-south}: 2",
-	"Mesh messages per minute":           "accepted: some",
-	"Age of the history":                 "{eu-west,us-east,ap-south}: 0 to 30",
+	"Alerts":                           "",
+	"Incidents":                        "",
+	"Directions that do not work":      "failing: 0",
+	"Worst uptime, 30 days":            "uptime: 0 to 1",
+	"Uptime, 24 hours":                 "uptime: 0 to 1",
+	"Uptime, 30 days":                  "uptime: 0 to 1",
+	"Not arrived, 24 hours":            "share: 0 to 1",
+	"Not arrived overall, 24 hours":    "share: 0 to 1",
+	"Median, 24 hours":                 "time: some",
+	"95th percentile, 24 hours":        "time: some",
+	"Regions that can test":            "enough: 3",
+	tablePanel:                         "{A,B,C,D,E,F,G,H,I}: -5 to 600",
+	"States":                           "mail: working",
+	"Suspects":                         "", // a single route has no providers
+	"Since the last arrival":           "time: 0 to 8",
+	"Delivery time":                    "none: 0.001 to 4",
+	"Delivery time by region":          "{eu-west,us-east,ap-south}: 0.001 to 4",
+	lossPanel:                          "none {eu-west,us-east,ap-south}: 0",
+	regionalLossPanel:                  "{eu-west,us-east,ap-south}: 0",
+	viewsPanel:                         "{verdict,eu-west,us-east,ap-south}: working",
+	"Failing stage and reply":          "",
+	stagesPanel:                        "{resolve,connect,tls,auth,envelope,data}: 0 to 4",
+	authenticationPanel:                "spf=pass: some",
+	"Days until a certificate expires": "days: 3649",
+	"Nodes":                            "{eu-west,us-east,ap-south}: answers",
+	"Notifications waiting":            "waiting: 0",
+	"Nodes by version":                 ".+: 3",
+	"Reports":                          "{eu-west,us-east,ap-south}: heard",
+	"Databases":                        "{eu-west,us-east,ap-south}: writable",
+	"Controls":                         "{eu-west,us-east,ap-south} .*control{1,2,3}.*: passes",
+	notificationsPanel:                 "",
+	"Mesh links":                       "{eu-west,us-east,ap-south}: 2",
+	"Mesh messages per minute":         "accepted: some",
+	"Lag of the history":               "{eu-west,us-east,ap-south}: 0 to 30",
 }
 
 // TestDashboardsAndAlerts breaks the service "mail" in several ways, beside one that stays healthy.
@@ -76,13 +87,12 @@ func TestDashboardsAndAlerts(t *testing.T) {
 
 	w.awaitRefusal("one region is refused", "554 5.3.0 system failure", []string{"agent3"}, healthyScreen.with(screen{
 		"Alerts":                  "MailquorumRegional mail: 1",
-		"State":                   "mail: working: not from all regions",
-		"Services":                "working: 0; other: 1",
-		"States over time":        "mail: working: not from all regions",
-		"What each region sees":   "mail {eu-west,us-east}: working; mail ap-south: failing",
+		"States":                  "mail: working: not from all regions",
+		viewsPanel:                "verdict: working: not from all regions; {eu-west,us-east}: working; ap-south: refused",
 		"Failing stage and reply": "ap-south mail: envelope 554 5.3.0: failing",
 		"Delivery time by region": "{eu-west,us-east}: 0.001 to 4",
-		authenticationPanel:       "mail none spf=pass: some",
+		lossPanel:                 "none {eu-west,us-east}: 0; none ap-south: 1",
+		regionalLossPanel:         "{eu-west,us-east}: 0; ap-south: 1",
 	}))
 
 	c.pager.SetFault(pagersim.Fault{Status: http.StatusServiceUnavailable})
@@ -90,41 +100,38 @@ func TestDashboardsAndAlerts(t *testing.T) {
 	c.set("tenant", "hold", "agent1")
 	c.set("tenant", "drop", "agent2")
 	w.await("an outage in two regions, and the pager is down", healthyScreen.with(screen{
-		"Alerts":                  "MailquorumOutage mail: 1; MailquorumPageWaits: 1",
-		"Incidents":               "mail: 1",
-		"State":                   "mail: stuck",
-		"Services":                "working: 0; other: 1",
-		"States over time":        "mail: stuck",
-		"Delivery time":           "mail none: 0.001 to 4",
-		incidentPanel:             "{sent,not arrived}: some; lost: 0; {refused,late,longest delay}: maybe",
-		"What each region sees":   "mail {eu-west,us-east}: stuck; mail ap-south: working",
-		"Failing stage and reply": "{eu-west,us-east} mail: transit: failing",
-		"Delivery time by region": "ap-south: 0.001 to 4",
-		authenticationPanel:       "mail none spf=pass: some",
-		"Notifications waiting":   "waiting: some",
-		notificationsPanel:        "on-call trigger failed: maybe", // between two retries
+		"Alerts":                      "MailquorumOutage mail: 1; MailquorumNotificationWaits: 1",
+		"Incidents":                   "(mail|none): 1",
+		"Directions that do not work": "failing: 1",
+		"States":                      "mail: stuck",
+		viewsPanel:                    "{verdict,eu-west,us-east}: stuck; ap-south: working",
+		"Failing stage and reply":     "{eu-west,us-east} mail: transit: failing",
+		"Delivery time by region":     "ap-south: 0.001 to 4",
+		lossPanel:                     "none {eu-west,us-east}: 1; none ap-south: 0",
+		regionalLossPanel:             "{eu-west,us-east}: 1; ap-south: 0",
+		"Notifications waiting":       "waiting: some",
+		notificationsPanel:            "on-call trigger failed: maybe", // between two retries
 	}))
 	c.pager.SetFault(pagersim.Fault{})
 	w.awaitTotal(notificationsPanel, "on-call trigger {failed,sent}: some; on-call resolve .*: maybe")
 
 	c.set("tenant", "release")
-	w.awaitTotal(incidentPanel, "{sent,late,not arrived,longest delay}: some; lost: 0; refused: maybe")
 	w.await("recovery", healthyScreen)
 	w.awaitTotal(notificationsPanel, "on-call {trigger,resolve} sent: some; .* failed: maybe")
 
 	w.awaitRefusal("our own account is refused", "550 5.7.1 blocked", []string{"agent1", "agent2", "agent3"}, healthyScreen.with(screen{
 		"Alerts":                      "MailquorumBlind mail: 1; MailquorumAccount mail {eu-west,us-east,ap-south}: 1",
-		"State":                       "mail: unknown: cannot test",
-		"Services":                    "working: 0; other: 1",
-		"States over time":            "mail: unknown: cannot test",
-		"Time since the last arrival": "mail: 8 to 600",
-		"Latest delivery time":        "mail: some",
-		"Delivery time":               "",
-		marginPanel:                   "mail: -2",
-		"What each region sees":       "mail {eu-west,us-east,ap-south}: unknown: its own account",
+		"Directions that do not work": "failing: 0; unknown: 1",
+		"Regions that can test":       "too few: 0",
+		"States":                      "mail: unknown: cannot test",
+		"Since the last arrival":      "time: 8 to 600",
+		viewsPanel:                    "{verdict,eu-west,us-east,ap-south}: unknown: cannot test",
 		"Failing stage and reply":     "{eu-west,us-east,ap-south} mail: envelope 550 5.7.1: failing",
+		"Delivery time":               "",
 		"Delivery time by region":     "",
-		"Stage times":                 "{resolve,connect,tls,auth}: 0 to 4",
+		lossPanel:                     "",
+		regionalLossPanel:             "",
+		stagesPanel:                   "{resolve,connect,tls,auth}: 0 to 4",
 		authenticationPanel:           "",
 		notificationsPanel:            "on-call trigger sent: maybe",
 	}))
@@ -142,13 +149,13 @@ func TestDashboardsAndAlerts(t *testing.T) {
 	}
 	w.await("one node is dead", two.with(screen{
 		"Alerts":                "MailquorumNode{Down,Silent} ap-south: 1",
-		marginPanel:             "mail: 0",
-		"What each region sees": "mail {eu-west,us-east}: working; mail ap-south: unknown: not reporting",
+		"Regions that can test": "enough: 2",
+		viewsPanel:              "{verdict,eu-west,us-east}: working; ap-south: unknown: not reporting",
 		"Nodes":                 "{eu-west,us-east}: answers; ap-south: NO ANSWER",
 		"Nodes by version":      ".+: 2",
 		"Reports":               "{eu-west,us-east}: heard; ap-south: silent",
 		"Mesh links":            "{eu-west,us-east}: 1",
-		"Age of the history":    "{eu-west,us-east}: 0 to 30; ap-south: 5 to 600",
+		"Lag of the history":    "{eu-west,us-east}: 0 to 30; ap-south: 5 to 600",
 		notificationsPanel:      "on-call resolve sent: maybe",
 	}))
 
@@ -195,11 +202,10 @@ func (w *watcher) awaitRefusal(what, reply string, users []string, want screen) 
 	})
 }
 
-// compareScreen returns the first difference after the next scrape, or "". Unless the screen lists
-// the incident's numbers, they must equal those of the API.
+// compareScreen returns the first difference after the next scrape, or "".
 func (w *watcher) compareScreen(want screen) string {
 	time.Sleep(time.Second)
-	now, want := time.Now(), screen{incidentPanel: w.describeIncident()}.with(want)
+	now := time.Now()
 	for _, p := range w.panels {
 		series, ok := want[p.Title]
 		if !ok {
@@ -217,31 +223,6 @@ func (w *watcher) awaitTotal(title, series string) {
 	w.Helper()
 	p := w.panels[slices.IndexFunc(w.panels, func(p panel) bool { return p.Title == title })]
 	within(w.T, patience, series, func() string { return w.compare(p, time.Now(), "1h", series) })
-}
-
-// describeIncident returns the series of the newest incident of "mail", from the API of the nodes
-// that answer. Each number is the highest, as on the panel.
-func (w *watcher) describeIncident() string {
-	highest := map[string]float64{}
-	for _, node := range w.coordinators() {
-		all, _ := fetch[[]api.Incident](w.lab, node, "/api/v1/incidents")
-		i := slices.IndexFunc(all, func(in api.Incident) bool { return in.Subject == "delivery/mail" })
-		if i < 0 {
-			continue
-		}
-		m := all[i].Mail
-		for fate, n := range map[string]int{"sent": m.Sent, "refused": m.Failed, "not arrived": m.NotArrived(), "late": m.Delayed, "lost": m.Lost} {
-			highest[fate] = max(highest[fate], float64(n))
-		}
-		if longest := m.Longest.Round(time.Second); longest > 0 {
-			highest["longest delay"] = max(highest["longest delay"], longest.Seconds())
-		}
-	}
-	var series []string
-	for name, n := range highest {
-		series = append(series, fmt.Sprintf("%s: %v", name, n))
-	}
-	return strings.Join(series, "; ")
 }
 
 // listCounters returns the names and labels of the counters of all nodes.

@@ -108,7 +108,7 @@ func TestDatabaseAway(t *testing.T) {
 	c.awaitOneAlert(open)
 	for _, region := range c.agents() { // two regions suffice for the alert
 		within(t, patience, "a canary has failed in "+region, func() string {
-			if n, err := c.metric(region, "mailquorum_canary_outcomes_total", `outcome="failed"`); n == 0 || err != nil {
+			if n, err := c.metric(region, "mailquorum_canary_outcomes_total", `outcome="refused"`); n == 0 || err != nil {
 				return fmt.Sprintf("none (%v)", err)
 			}
 			return ""
@@ -140,7 +140,7 @@ func TestDatabaseAway(t *testing.T) {
 
 	failed := 0
 	for _, region := range c.agents() {
-		n, err := c.metric(region, "mailquorum_canary_outcomes_total", `outcome="failed"`)
+		n, err := c.metric(region, "mailquorum_canary_outcomes_total", `outcome="refused"`)
 		if n == 0 || err != nil {
 			t.Fatalf("no canary has failed in %s (%v)", region, err)
 		}

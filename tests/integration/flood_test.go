@@ -117,10 +117,16 @@ func flood(b *testing.B, account mailAccount, lost, arrive int) {
 	cpu := cpuTime(b)
 	began = time.Now()
 	go func() { done <- nd.Run(ctx) }()
-	late := metrics.Counter("mailquorum_canary_outcomes_total", "flood", "mail", "late", "here") // counted when it is on disk
-	for late.Get() < uint64(arrive) {
+	countArrived := func() (n int) {
+		var text strings.Builder
+		metrics.WritePrometheus(&text)
+		_, rest, _ := strings.Cut(text.String(), "\nmailquorum_canary_latency_seconds_count{")
+		fmt.Sscanf(rest, "%s %d", new(string), &n)
+		return n
+	}
+	for countArrived() < arrive {
 		if time.Sleep(10 * time.Millisecond); time.Since(began) > 5*time.Minute {
-			b.Fatalf("%d of %d are late after %v", late.Get(), arrive, time.Since(began))
+			b.Fatalf("%d of %d are late after %v", countArrived(), arrive, time.Since(began))
 		}
 	}
 	took := time.Since(began)

@@ -71,7 +71,7 @@ func TestCoordinatorKilled(t *testing.T) {
 			first = region
 		}
 	}
-	c.awaitMetric(1, first, "mailquorum_pages_total", `action="trigger"`, `result="failed"`)
+	c.awaitMetric(1, first, "mailquorum_notifications_total", `action="trigger"`, `result="failed"`)
 	c.nodes[first].kill()
 	c.wantNoAlert()
 
@@ -84,7 +84,7 @@ func TestCoordinatorKilled(t *testing.T) {
 	c.awaitIncident(firstOutage, "was alerted by another", func(in api.Incident) bool { return isAlerted(in) && in.AlertedBy != first })
 	c.awaitVotes(vote.Down)
 	time.Sleep(3 * c.file.Timing.Rank) // a turn of each
-	if n, err := c.metric(first, "mailquorum_pages_total", `action="trigger"`, `result="sent"`); n != 0 || err != nil {
+	if n, err := c.metric(first, "mailquorum_notifications_total", `action="trigger"`, `result="sent"`); n != 0 || err != nil {
 		t.Errorf("%s has alerted again: %s", first, fmt.Sprint(n, err))
 	}
 

@@ -9,6 +9,7 @@ import (
 	"net/url"
 	"os/exec"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -65,10 +66,10 @@ type panel struct {
 	}
 }
 
-type target struct{ LegendFormat, Expr string }
+type target struct{ RefID, LegendFormat, Expr string }
 
 func newPanel(title, legend, query string) panel {
-	return panel{Title: title, Targets: []target{{legend, query}}}
+	return panel{Title: title, Targets: []target{{"A", legend, query}}}
 }
 
 // readPanels returns the panels and annotations of all dashboards.
@@ -78,15 +79,15 @@ func readPanels(t *testing.T) (all []panel) {
 		var d struct {
 			Panels      []panel
 			Annotations struct {
-				List []struct{ Name, TitleFormat, Expr string }
+				List []struct{ Name, TextFormat, Expr string }
 			}
 		}
 		if err := json.Unmarshal([]byte(readShipped(t, name)), &d); err != nil {
 			t.Fatal(err)
 		}
-		all = append(all, d.Panels...)
+		all = append(all, slices.DeleteFunc(d.Panels, func(p panel) bool { return p.Targets == nil })...)
 		for _, a := range d.Annotations.List {
-			all = append(all, newPanel(a.Name, a.TitleFormat, a.Expr))
+			all = append(all, newPanel(a.Name, a.TextFormat, a.Expr))
 		}
 	}
 	return all
@@ -94,11 +95,12 @@ func readPanels(t *testing.T) (all []panel) {
 
 var legendLabel = regexp.MustCompile(`\{\{\w+\}\}`)
 
-// evaluate returns the value or word of each series of a panel, by its name in the legend. It
-// selects the service "mail", and takes rates over the window.
+// evaluate returns the value or word of each series of a panel, by its name in the legend, or in a table by
+// its query. It selects the service "mail", and takes rates over the window.
 func (p prometheus) evaluate(pn panel, at time.Time, window string) (map[string]string, error) {
-	variables := strings.NewReplacer("$job", "mailquorum", "$instance", ".+", "$service", "mail", "$__interval", "1s", "$__rate_interval", window, "$__range", window,
-		"[5m]", "["+window+"]") // the lab sends a hundred times as often as a real monitor
+	variables := strings.NewReplacer("$job", "mailquorum", "$instance", ".+", "$service", "mail", "$domain", "mail",
+		"$__interval", "1s", "$__rate_interval", window, "$__range", window,
+		"[5m]", "["+window+"]", "[15m]", "["+window+"]", "[30m]", "["+window+"]") // the lab sends a hundred times as often as a real monitor
 	shown := map[string]string{}
 	for _, tg := range pn.Targets {
 		body, err := p.api.get(prometheusAddress, "/api/v1/query?"+url.Values{"query": {variables.Replace(tg.Expr)}, "time": {at.Format(time.RFC3339Nano)}}.Encode())
@@ -114,7 +116,7 @@ func (p prometheus) evaluate(pn panel, at time.Time, window string) (map[string]
 			return nil, err
 		}
 		for _, s := range answer.Data.Result {
-			name := legendLabel.ReplaceAllStringFunc(tg.LegendFormat, func(l string) string { return s.Metric[strings.Trim(l, "{}")] })
+			name := legendLabel.ReplaceAllStringFunc(cmp.Or(tg.LegendFormat, tg.RefID), func(l string) string { return s.Metric[strings.Trim(l, "{}")] })
 			name, value := strings.Join(strings.Fields(name), " "), fmt.Sprint(s.Value[1])
 			if shown[name] != "" {
 				return nil, fmt.Errorf("two series are named %q", name)

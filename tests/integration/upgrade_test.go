@@ -58,6 +58,8 @@ func (n *newcomer) playUpgrade(deb string, order upgradeOrder) {
 	n.awaitVotes(n.hosts, vote.Down)
 	before := n.awaitCountedIncident(n.first)
 	n.first.show("mailquorum incidents note " + firstOutage + " written during the upgrade")
+	n.first.show("mailquorum incidents note " + firstOutage + " --provider-confirmed-at now")
+	n.awaitConfirmation()
 	n.upgrade(deb, order.during, vote.Down)
 
 	time.Sleep(11 * time.Minute) // 0.6.0 wakes somebody for a stop of ten minutes, unless it knows of the first alert
@@ -70,6 +72,7 @@ func (n *newcomer) playUpgrade(deb string, order upgradeOrder) {
 	n.upgrade(deb, order.after, vote.Up)
 	n.first.show("mailquorum apply")
 	n.awaitVotes(n.hosts, vote.Up)
+	n.awaitConfirmation()
 
 	for _, h := range n.hosts {
 		after := n.awaitCountedIncident(h)
@@ -94,6 +97,20 @@ func (n *newcomer) upgrade(deb string, hosts []int, opinion vote.Opinion) {
 
 		time.Sleep(2 * time.Minute) // the two versions run side by side, and the reports from before grow stale
 		n.awaitVotes(n.hosts, opinion)
+	}
+}
+
+// awaitConfirmation waits until each host knows that the provider has confirmed the outage, and has not taken that for
+// the pager's acknowledgement. The API's names for both have changed since 0.6.0.
+func (n *newcomer) awaitConfirmation() {
+	for _, h := range n.hosts {
+		within(n.T, patience, h.name+" has the provider's confirmation", func() string {
+			in, err := fetch[api.Incident](n.lab, h.name, "/api/v1/incidents/"+firstOutage)
+			if in.ProviderConfirmed.IsZero() || !in.Acknowledged.IsZero() {
+				return fmt.Sprintf("confirmed at %v, acknowledged at %v (%v)", in.ProviderConfirmed, in.Acknowledged, err)
+			}
+			return ""
+		})
 	}
 }
 

@@ -24,7 +24,8 @@ func TestPushToVictoriaMetrics(t *testing.T) {
 	}
 	w := &watcher{cluster: c, prometheus: prometheus{c.client(center)}, panels: readPanels(t)}
 	w.await("health", want.with(screen{
-		"Nodes by version": ".+: 4",
-		"Mesh links":       "{eu-west,us-east,ap-south,sa-east}: 3",
+		"Nodes by version":      ".+: 4",
+		"Regions that can test": "enough: 4",
+		"Mesh links":            "{eu-west,us-east,ap-south,sa-east}: 3",
 	}))
 }

@@ -15,6 +15,7 @@ import (
 	"testing"
 	"time"
 
+	"mailquorum/agent/journal"
 	"mailquorum/daemon"
 	"mailquorum/internal/config"
 	"mailquorum/internal/decision/verdict"
@@ -145,6 +146,7 @@ type running struct {
 	timing    roster.Timing
 	neverDown bool
 	judge     func() *verdict.Result
+	journal   *journal.Journal
 	handler   http.Handler // of its HTTP server
 }
 
@@ -165,6 +167,7 @@ func (r *running) start(h setup.Host) (stop func()) {
 	case parts := <-started:
 		r.handler = parts.Handler
 		r.judge = parts.Node.Judge
+		r.journal = parts.Journal
 	case err := <-ended:
 		r.Fatal(err)
 	}
@@ -224,10 +227,12 @@ func (r *running) unmetCondition(a Act) string {
 	}
 
 	metrics := r.get("/metrics")
-	if a.Outcome != probes.InFlight &&
-		sumSeries(metrics,
-			fmt.Sprintf("mailquorum_canary_outcomes_total{route=\"mail\",service=\"mail\",outcome=%q", a.Outcome)) == 0 {
+	if a.Outcome != probes.InFlight && !r.hasOutcome(a.Outcome) {
 		return "no canary is " + a.Outcome.String()
+	}
+	const outcomes = `mailquorum_canary_outcomes_total{route="mail",service="mail",domain="mail",direction="none",outcome=`
+	if label, ok := countedAs[a.Outcome]; ok && sumSeries(metrics, outcomes+strconv.Quote(label)) == 0 {
+		return "the metrics count no canary as " + label
 	}
 	if a.Counter != "" && sumSeries(metrics, a.Counter) <= a.Beyond {
 		return a.Counter + " has not counted"
@@ -236,6 +241,27 @@ func (r *running) unmetCondition(a Act) string {
 		return fmt.Sprintf("the votes are %q, want %q: %+v, account %+v", summarizeVotes(v), a.Votes, b.Vote, b.Account)
 	}
 	return ""
+}
+
+// countedAs has the label under which the metrics count each outcome.
+var countedAs = map[probes.Outcome]string{
+	probes.Delivered: "delivered", probes.Junked: "delivered",
+	probes.Lost: "overdue", probes.Late: "overdue",
+	probes.Failed: "refused", probes.Bounced: "refused",
+	probes.AuthFailed: "not_counted", probes.Throttled: "not_counted", probes.Policy: "not_counted",
+	probes.Unknown: "not_counted",
+}
+
+// hasOutcome reports whether a scheduled canary in the journal has an outcome, or has had it before it arrived late.
+func (r *running) hasOutcome(want probes.Outcome) (found bool) {
+	err := r.journal.All(time.Time{}, time.Now(), func(c probes.Canary) {
+		wasLost := want == probes.Lost && c.Outcome == probes.Late
+		found = found || !c.Confirm && (c.Outcome == want || wasLost)
+	})
+	if err != nil {
+		r.Fatal(err)
+	}
+	return found
 }
 
 // summarizeVotes puts the verdict of the only region into one word.

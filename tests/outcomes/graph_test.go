@@ -27,7 +27,7 @@ var graphActs = map[string][]Act{
 	"against a policy, after the message": {{Switch: "return 550 5.7.236 Your message can't be sent", Outcome: probes.Throttled, Stage: probes.StageTransit, Votes: Ticket}},
 	"mailbox full":                        {{Switch: "return 554 5.2.2 mailbox full", Outcome: probes.Policy, Stage: probes.StageTransit, Votes: Ticket}},
 	"no such user":                        {{Outcome: probes.Bounced, Stage: probes.StageTransit, Votes: Down}},
-	"unknown words":                       {{Switch: "refuse delta 200 -", Counter: `mailquorum_mailbox_errors_total{mailbox="box",outcome="unknown"`, Votes: Silent}},
+	"unknown words":                       {{Switch: "refuse delta 200 -", Counter: `mailquorum_mailbox_errors_total{mailbox="box",reason="unknown"`, Votes: Silent}},
 }
 
 // unreadable returns a story in which reading fails for longer than the deadline, and nothing is lost.

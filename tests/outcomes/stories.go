@@ -184,11 +184,7 @@ var Stories = []Story{
 		{Switch: "release", Outcome: probes.Delivered, Votes: Up}}},
 	{Row: "late", Name: "late", Acts: []Act{
 		{Switch: "late", Outcome: probes.Lost, Stage: probes.StageTransit}, // until it comes
-		{
-			Outcome: probes.Late,
-			Stage:   probes.StageTransit,
-			Counter: `mailquorum_canary_outcomes_total{route="mail",service="mail",outcome="late"`,
-		}}},
+		{Outcome: probes.Late, Stage: probes.StageTransit}}},
 	{Row: "junked", Name: "junked", Acts: []Act{
 		{Switch: "junk", Outcome: probes.Junked, Votes: Ticket}}},
 	{Row: "bounced", Name: "bounced", Acts: []Act{
@@ -218,17 +214,17 @@ var Stories = []Story{
 		{Switch: "release", Outcome: probes.Late, Stage: probes.StageTransit, Votes: Up},
 		{Outcome: probes.Delivered, Votes: Up}}}, // what was sent last
 	{Row: "duplicated, altered", Name: "duplicated", Acts: []Act{
-		{Switch: "dup", Outcome: probes.Delivered, Counter: "mailquorum_canary_duplicates_total", Votes: Up}}},
+		{Switch: "dup", Outcome: probes.Delivered, Counter: "mailquorum_canaries_duplicated_total", Votes: Up}}},
 	{Row: "duplicated, altered", Name: "altered", Acts: []Act{
-		{Switch: "alter", Outcome: probes.Delivered, Counter: "mailquorum_canary_altered_total", Votes: Up}}},
+		{Switch: "alter", Outcome: probes.Delivered, Counter: "mailquorum_canaries_altered_total", Votes: Up}}},
 	{Row: "duplicated, altered", Name: "rewritten", Not: map[string]string{Real: fromMailtest}, Acts: []Act{
-		{Switch: "rewrite", Outcome: probes.Delivered, Counter: "mailquorum_canary_altered_total", Votes: Up}}},
+		{Switch: "rewrite", Outcome: probes.Delivered, Counter: "mailquorum_canaries_altered_total", Votes: Up}}},
 
 	{Row: "read side failed", Name: "mailbox unreachable", Alone: true, Acts: []Act{
 		{
 			Switch:  "imap-down",
 			Outcome: probes.InFlight,
-			Counter: `mailquorum_mailbox_errors_total{mailbox="box",outcome="failed"`,
+			Counter: `mailquorum_mailbox_errors_total{mailbox="box",reason="failed"`,
 			Votes:   Down,
 		},
 		{Switch: "mended", Outcome: probes.Delivered, Votes: Up}}},
@@ -236,7 +232,7 @@ var Stories = []Story{
 		{
 			Switch:  "imap-hang",
 			Outcome: probes.InFlight,
-			Counter: `mailquorum_mailbox_errors_total{mailbox="box",outcome="failed"`,
+			Counter: `mailquorum_mailbox_errors_total{mailbox="box",reason="failed"`,
 			Votes:   Down,
 		},
 		{Switch: "mended", Outcome: probes.Delivered, Votes: Up}}},
@@ -255,7 +251,7 @@ var Stories = []Story{
 		Not:       map[string]string{Real: fromMailtest},
 		NeverDown: true,
 		May:       []probes.Outcome{probes.Delivered},
-		Acts:      []Act{{Counter: `mailquorum_mailbox_errors_total{mailbox="box",outcome="policy"`, Votes: Ticket}}},
+		Acts:      []Act{{Counter: `mailquorum_mailbox_errors_total{mailbox="box",reason="policy"`, Votes: Ticket}}},
 	{Row: "one folder cannot be read", Name: "the junk folder fails",
 		Not: map[string]string{Real: fromMailtest}, NeverDown: true, Acts: []Act{
 			{Switch: "folder junk fails", Outcome: probes.Delivered, Counter: arrived, Beyond: 4, Votes: Up},
@@ -271,11 +267,11 @@ var Stories = []Story{
 		Acts: []Act{
 			{
 				Outcome: probes.InFlight,
-				Counter: `mailquorum_mailbox_errors_total{mailbox="box",outcome="unknown"`,
+				Counter: `mailquorum_mailbox_errors_total{mailbox="box",reason="unknown"`,
 				Votes:   Silent,
 			},
 		}},
 
 	{Row: "forged or foreign", Name: "forged and foreign", Configure: func(s *settings) { s.strangers = true },
-		Acts: []Act{{Outcome: probes.Delivered, Counter: `mailquorum_foreign_tags_total{mailbox="box"`, Votes: Up}}},
+		Acts: []Act{{Outcome: probes.Delivered, Counter: `mailquorum_foreign_canaries_total{mailbox="box"`, Votes: Up}}},
 }

@@ -55,12 +55,17 @@ func isUnderWay(c downtime.Canary) bool { return c.Outcome.Open() && !c.HasFaile
 // Summarize returns the service's traffic in a range. spans are those of that range, and have passed through
 // downtime.Assign. interval is the time between two of the service's scheduled canaries.
 func (s Service) Summarize(r api.Range, spans []downtime.Span, interval time.Duration) api.DirectionTraffic {
-	t := DrawLanes(r, s)
+	t, drawn := s.Count(r, spans), DrawLanes(r, s)
+	t.Lanes, t.Slot = drawn.Lanes, drawn.Slot
 	t.Spans = listTrouble(spans)
-	t.Uptime = addUp(spans)
-	t.Mail = s.Watch.CountScheduled(r.From, r.To)
 	t.Samples = Samples(s.Canaries, SlotOf(r), interval)
 	t.Usual = s.Usual()
+	return t
+}
+
+// Count is the part of Summarize that draws nothing. It returns Uptime, Mail, NoResult, Median, P95 and LastArrival.
+func (s Service) Count(r api.Range, spans []downtime.Span) api.DirectionTraffic {
+	t := api.DirectionTraffic{Uptime: AddUp(spans), Mail: s.Watch.CountScheduled(r.From, r.To)}
 
 	var latencies []time.Duration
 	for _, c := range s.Canaries {
@@ -109,8 +114,8 @@ func percentile(sorted []time.Duration, p int) time.Duration {
 	return sorted[(len(sorted)*p-1)/100]
 }
 
-// addUp returns the minutes of some spans, as an incident's figures count them.
-func addUp(spans []downtime.Span) (u api.Uptime) {
+// AddUp returns the minutes of some spans, as an incident's figures count them.
+func AddUp(spans []downtime.Span) (u api.Uptime) {
 	for _, s := range spans {
 		shown := s.ForReport()
 		if shown.State == api.Unknown {

@@ -312,26 +312,13 @@ func (n *Node) serve(peer string, conn net.Conn) {
 func (n *Node) registerMetrics() {
 	registerMeshMetrics(n.Metrics, n.MeshStats)
 	for _, result := range wire.AllResults() {
-		n.Metrics.Counter("mailquorum_reports_total", result)
+		n.Metrics.Counter("mailquorum_mesh_messages_total", result)
 	}
 
 	n.Metrics.GaugeFunc("mailquorum_config_version", func() float64 { return float64(n.ConfigState().Running) })
 	n.Metrics.BoolFunc("mailquorum_config_reload_failed", func() bool { return n.ConfigState().Reason != "" })
-	n.Metrics.BoolFunc("mailquorum_unjournaled", n.isUnwritable)
-	n.Metrics.BoolFunc("mailquorum_journal_damaged", n.isDamaged)
-
-	for i, p := range n.Roster.Nodes {
-		if p.Joining {
-			continue // its silence must not raise an alert
-		}
-		n.Metrics.GaugeFunc("mailquorum_report_age_seconds", func() float64 {
-			board := n.Board()
-			if age, known := board.ReportAge(time.Now(), board.At(i)); known {
-				return age.Seconds()
-			}
-			return -1
-		}, p.Name)
-	}
+	n.Metrics.BoolFunc("mailquorum_database_unwritable", n.isUnwritable)
+	n.Metrics.BoolFunc("mailquorum_database_damaged", n.isDamaged)
 }
 
 // Boot returns the number of this start, which Run chooses.
@@ -343,12 +330,10 @@ func (n *Node) Boot() uint64 {
 
 // registerMeshMetrics registers the metrics of the links to other nodes. read is called at each scrape.
 func registerMeshMetrics(m *telemetry.Metrics, read func() mesh.Stats) {
-	m.GaugeFunc("mailquorum_mesh_members", func() float64 { return float64(read().Members) })
-	m.GaugeFunc("mailquorum_mesh_health_score", func() float64 { return float64(read().Health) })
-	m.CounterFunc("mailquorum_mesh_bytes_total", func() float64 { return float64(read().BytesIn) }, "in")
-	m.CounterFunc("mailquorum_mesh_bytes_total", func() float64 { return float64(read().BytesOut) }, "out")
-	m.CounterFunc("mailquorum_mesh_repaired_total", func() float64 { return float64(read().Repaired) })
+	m.CounterFunc("mailquorum_mesh_received_bytes_total", func() float64 { return float64(read().BytesIn) })
+	m.CounterFunc("mailquorum_mesh_sent_bytes_total", func() float64 { return float64(read().BytesOut) })
+	m.CounterFunc("mailquorum_mesh_recovered_messages_total", func() float64 { return float64(read().Repaired) })
 	m.GaugeFunc("mailquorum_mesh_links", func() float64 { return float64(read().Links) })
-	m.CounterFunc("mailquorum_mesh_dropped_total", func() float64 { return float64(read().Dropped) }, "queue")
-	m.CounterFunc("mailquorum_mesh_dropped_total", func() float64 { return float64(read().Strangers) }, "stranger")
+	m.CounterFunc("mailquorum_mesh_dropped_total", func() float64 { return float64(read().Dropped) }, "queue_full")
+	m.CounterFunc("mailquorum_mesh_dropped_total", func() float64 { return float64(read().Strangers) }, "unknown_key")
 }

@@ -115,7 +115,7 @@ func (n *Node) recordForeignRoster(now time.Time, e wire.Envelope) {
 
 // CountMessage counts a message as accepted (nil), or as refused for that reason.
 func (n *Node) CountMessage(err error) {
-	n.Metrics.Counter("mailquorum_reports_total", wire.Result(err)).Inc()
+	n.Metrics.Counter("mailquorum_mesh_messages_total", wire.Result(err)).Inc()
 	if err != nil && !errors.Is(err, wire.ErrStale) { // the mesh repeats old reports all the time
 		n.mu.Lock()
 		defer n.mu.Unlock()
