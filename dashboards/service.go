@@ -64,7 +64,7 @@ func ofSameProvider(query string) string {
 }
 
 func newStages() *timeseries.PanelBuilder {
-	mean := overWindow(5, func(window string) string {
+	mean := overWindow(15, func(window string) string {
 		sum := func(part string) string {
 			return fmt.Sprintf("sum by (provider, direction, stage) (rate(%s[%s]))",
 				wholeMonitor.of("mailquorum_stage_duration_seconds_"+part, `stage!="transit"`), window)
@@ -74,7 +74,7 @@ func newStages() *timeseries.PanelBuilder {
 
 	return newGraph(panel{
 		title: "Stages of the submission, over all domains of this provider",
-		description: "The mean time of each stage that test messages have completed. It covers all regions, and this " +
+		description: "The mean time of each completed stage, over 15 minutes. It covers all regions, and this " +
 			"direction of all domains that have the same provider. Inbound mail is submitted to your relay or outside " +
 			"account, so these are that server's times.",
 		unit: seconds, width: 12, height: 7,

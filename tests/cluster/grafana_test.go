@@ -99,7 +99,7 @@ func (p *prometheus) wantTableOfPage(at time.Time, pages []pageFigures) map[stri
 
 // TestGrafanaEveryTwoMinutes has the README's file with its default settings.
 func TestGrafanaEveryTwoMinutes(t *testing.T) {
-	var all, calm, cutOff, reboot, refusal, hold, drained, loss api.Range
+	var all, calm, cutOff, reboot, refusal, hold, drained, loss, delay api.Range
 	var pages []pageFigures
 	p := recordMetrics(t, ReadmeFile, 15*time.Second, func(b *bubble) { pages = append(pages, b.readPageFigures()) }, func(b *bubble) {
 		random := rand.New(rand.NewPCG(1, 2))
@@ -122,6 +122,9 @@ func TestGrafanaEveryTwoMinutes(t *testing.T) {
 			hold = timed(func() { b.Gateway.Set(mailsim.Hold); wait(45 * time.Minute) })
 			drained = timed(func() { b.Gateway.Release(); wait(time.Hour) })
 			loss = timed(func() { b.waitUnevenly(2*time.Hour, random, func() { b.hitShare(random, mailsim.Drop, 1.0/3) }) })
+
+			wait(30 * time.Minute)
+			delay = timed(func() { b.Gateway.Set(mailsim.LateDelivery(100 * time.Second)); wait(40 * time.Minute) })
 		})
 	})
 	t.Logf("the story lasts from %d to %d, and the hold ends at %d", all.From.Unix(), all.To.Unix(), hold.To.Unix())
@@ -231,6 +234,15 @@ func TestGrafanaEveryTwoMinutes(t *testing.T) {
 			if mean := sum / n; !(mean > 0.1 && mean < 0.6) { // it rests on some 40 messages
 				t.Errorf("mean loss since %v = %.2f, want about a third", from, mean)
 			}
+		}
+	})
+
+	t.Run("a delay shows as delivery time, and not as loss", func(t *testing.T) {
+		v := lastHour(Inbound, delay)
+		times, shares := p.in(t).draw(timesByRegion, v), p.in(t).draw(lossByRegion, v)
+		for _, region := range allRegions {
+			times.wantConnected(region, delay.From.Add(15*time.Minute), delay.To, 100, 112)
+			shares.wantConnected(region, delay.From.Add(10*time.Minute), delay.To, 0, 0)
 		}
 	})
 
