@@ -93,8 +93,8 @@ func collectFigures(set telemetry.SetGauge, f api.ServiceFigures) {
 const (
 	maxAgeOfFigures = 15 * time.Minute // older ones are left out
 
-	// After so many minutes they are read again. The rest leaves time for the next scrape.
-	refreshCalm      = 12
+	// After so many minutes they are read again. The last minute leaves time for the next scrape.
+	refreshCalm      = 14
 	refreshInTrouble = 2
 )
 

@@ -86,7 +86,14 @@ func (rs *Records) ReadFigures(now time.Time) (map[string]api.ServiceFigures, er
 		if err != nil {
 			return nil, err
 		}
-		s, err := rs.readService(service.Name, day, nil)
+
+		s := traffic.Service{Watch: downtime.Watch{Now: now}}
+		if s.Watch.Lanes, err = rs.ReadLanes(service.Name, day.From, now); err != nil {
+			return nil, err
+		}
+		err = rs.History.ReadScheduled(service.Name, day.From, now, func(c downtime.Canary) {
+			s.Canaries = append(s.Canaries, c)
+		})
 		if err != nil {
 			return nil, err
 		}

@@ -56,7 +56,7 @@ type DirectionTraffic struct {
 
 // ServiceFigures are the figures of one service that the metrics have.
 type ServiceFigures struct {
-	Day   DirectionTraffic // of the last 24 hours, as Service.Count of package traffic returns it
+	Day   DirectionTraffic // of the last 24 hours; only Uptime, Mail, Median and P95 are complete
 	Month Uptime           // of the last 30 days
 }
 

@@ -45,7 +45,7 @@ max by (domain, direction) (mailquorum_failing_regions)
 The severities are SEVERITIES.
 
 The uptime, the counts and the percentiles are the status page's. They may be 15 minutes old, and come with the second
-scrape after a start. A gauge is absent while its value is not known.
+scrape after a start. Scrape at least once a minute. A gauge is absent while its value is not known.
 
 ´mailquorum_canary_outcomes_total´ shows trouble when it happens. It counts a failure half a minute later, once the
 region has checked that the trouble is not its own. An ´overdue´ message is not counted again if it arrives.

@@ -5,6 +5,7 @@ package cluster
 import (
 	"encoding/binary"
 	"fmt"
+	"io"
 	"math/rand/v2"
 	"testing"
 	"time"
@@ -43,7 +44,7 @@ func TestCostOfPages(t *testing.T) {
 }
 
 // TestCostOfMetrics prints what the status page's figures in the metrics add to the CPU of a settled host with a month
-// of history. A scrape has them read every 12 minutes.
+// of history. A scrape has them read every 14 minutes.
 func TestCostOfMetrics(t *testing.T) {
 	if *costDomains == 0 {
 		t.Skip("make bench runs it")
@@ -60,22 +61,26 @@ func TestCostOfMetrics(t *testing.T) {
 		b.within(20*time.Minute, "the first reading, which measures the whole month", hasFigures)
 		time.Sleep(4 * time.Minute)
 
-		const period = 12 * time.Minute
+		const period = 14 * time.Minute
 		settled := b.cpuTime(func() { time.Sleep(period) }) / time.Duration(len(b.Hosts))
-		scrape := func(want bool) time.Duration {
-			return b.cpuTime(func() {
-				if hasFigures() != want {
-					b.Fatal("the figures were not read between the two scrapes")
-				}
-				time.Sleep(time.Second)
-			})
-		}
-		reading, plain := scrape(false), scrape(true)
 
-		b.printRow("a host in 12 minutes, without scrapes", 1000*settled.Seconds(), 0, "CPU-ms")
-		b.printRow("a scrape", 1000*plain.Seconds(), 0, "CPU-ms")
-		b.printRow("a reading of the figures", 1000*(reading-plain).Seconds(), 0, "CPU-ms")
-		b.printRow("which adds", 100*(reading-plain).Seconds()/settled.Seconds(), 10, "%")
+		metrics := b.Hosts[measured].Parts().Node.Metrics
+		scrape := func() { metrics.WritePrometheus(io.Discard) }
+		first := b.cpuTime(func() { scrape(); time.Sleep(time.Second) })
+		if !hasFigures() {
+			b.Fatal("the figures were not read")
+		}
+		reading := first - b.cpuTime(func() { scrape(); time.Sleep(time.Second) })
+		scrapes := b.cpuTime(func() {
+			for range period / (15 * time.Second) {
+				scrape()
+			}
+		})
+
+		b.printRow("a host in 14 minutes, without scrapes", 1000*settled.Seconds(), 0, "CPU-ms")
+		b.printRow("a scrape every 15 seconds", 1000*scrapes.Seconds(), 0, "CPU-ms")
+		b.printRow("a reading of the figures", 1000*reading.Seconds(), 0, "CPU-ms")
+		b.printRow("which adds to both", 100*reading.Seconds()/(settled+scrapes).Seconds(), 10, "%")
 		b.printRow("series", b.countSeries(), 20000, "series")
 	})
 }

@@ -117,6 +117,16 @@ func (h *History) ReadWithScans(service string, from, to time.Time, f func(downt
 		[]any{service, from.UnixMilli() - day, to.UnixMilli(), from.UnixMilli()}, f)
 }
 
+// ReadScheduled is ReadOutcomes without the follow-ups and the canaries that were set aside. It is quicker, because it
+// reads only their times, their outcome and whether they have failed.
+func (h *History) ReadScheduled(service string, from, to time.Time, f func(downtime.Canary)) error {
+	const query = `SELECT sent, latency, outcome, failed FROM canary
+		WHERE look = 0 AND confirm = 0 AND set_aside = '' AND ` + inPeriod
+	var r row
+	args := []any{service, from.UnixMilli(), to.UnixMilli()}
+	return forEachRow(h.DB(), query, args, []any{&r.Sent, &r.Latency, &r.Outcome, &r.Failed}, func() { f(r.toDowntime()) })
+}
+
 // ReadNewest calls f with the last n canaries of a service that were sent before a time, newest first.
 func (h *History) ReadNewest(service string, before time.Time, n int, f func(downtime.Canary)) error {
 	const newest = `service = $1 AND sent < $2 AND look = 0 ORDER BY sent DESC LIMIT $3`

@@ -9,6 +9,27 @@ import (
 	"mailquorum/probes"
 )
 
+func TestReadScheduled(t *testing.T) {
+	everywhere(t, func(t *testing.T, h *History) {
+		noon := time.Date(2026, 12, 14, 12, 0, 0, 0, time.UTC)
+		f := newFleet()
+		for i, c := range []probes.Canary{{HasFailed: true}, {Confirm: true}, {IsScan: true}, {SetAside: "port"}} {
+			c.ID, c.Service, c.Sent = probes.ID{byte(i + 1)}, "mail", noon
+			c.Outcome, c.Latency = probes.Delivered, time.Minute
+			if err := h.Take(Batch{Node: "a", Entries: []Entry{f.entry(t, "a", int64(i+1), c)}}, noon); err != nil {
+				t.Fatal(err)
+			}
+		}
+
+		var got []downtime.Canary
+		err := h.ReadScheduled("mail", noon, noon.Add(time.Hour), func(c downtime.Canary) { got = append(got, c) })
+		want := downtime.Canary{Sent: noon, Latency: time.Minute, Result: downtime.Result{Outcome: probes.Delivered, HasFailed: true}}
+		if err != nil || !slices.Equal(got, []downtime.Canary{want}) {
+			t.Errorf("ReadScheduled = %+v, %v; want only %+v", got, err, want)
+		}
+	})
+}
+
 func TestReadingsOfTheStatusPage(t *testing.T) { everywhere(t, testReadingsOfTheStatusPage) }
 
 func testReadingsOfTheStatusPage(t *testing.T, h *History) {
