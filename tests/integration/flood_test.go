@@ -22,6 +22,7 @@ import (
 	"mailquorum/agent"
 	"mailquorum/agent/journal"
 	"mailquorum/internal/cluster/node"
+	"mailquorum/internal/roster"
 	"mailquorum/internal/secret"
 	"mailquorum/internal/telemetry"
 	"mailquorum/internal/testing/wiretest"
@@ -100,7 +101,9 @@ func flood(b *testing.B, account mailAccount, lost, arrive int) {
 
 	deliver(b, account, roots, mails)
 	metrics := telemetry.NewMetrics("test")
-	nd, err := node.New(node.Config{Roster: wiretest.NewRoster([]string{"mail"}, "here", "there", "beyond"), Name: "agent-here", Key: key,
+	ro := wiretest.NewRoster([]string{"mail"}, "here", "there", "beyond")
+	ro.Services[0].Routes = []roster.Route{{Name: "flood"}}
+	nd, err := node.New(node.Config{Roster: ro, Name: "agent-here", Key: key,
 		Dial:    func(context.Context, string, string) (net.Conn, error) { return nil, errors.New("alone") },
 		Metrics: metrics})
 	if err != nil {
