@@ -10,6 +10,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"runtime"
 	"slices"
 	"strings"
 	"testing"
@@ -210,9 +211,12 @@ func TestEveryAlertIsTrueAndHasItsRunbook(t *testing.T) {
 
 // The provisioning file must name the folder in which the package installs the dashboards.
 func TestProvisioningFindsTheDashboards(t *testing.T) {
+	if runtime.GOOS != "linux" {
+		t.Skip("docs.sh needs GNU's tools")
+	}
 	share := t.TempDir()
 	if out, err := exec.Command("../deploy/package/docs.sh", share).CombinedOutput(); err != nil {
-		t.Skipf("docs.sh needs GNU's tools: %v: %s", err, out)
+		t.Fatalf("docs.sh: %v: %s", err, out)
 	}
 
 	text, err := os.ReadFile(filepath.Join(share, "mailquorum", "provisioning.yml"))
