@@ -5,6 +5,7 @@
 //	plan.go         decides which version of the configuration to run
 //	node.go         builds the node from that, with agent.go, coordinator.go, destinations.go, feeds.go and http.go
 //	startup.go      tells the log and systemd what the node waits for
+//	log.go          keeps a log that nobody reads from stopping the node
 package daemon
 
 import (
@@ -46,7 +47,7 @@ type Options struct {
 	Host    setup.Host
 	Region  string             // names a host that is alone, at its first start; default: setup.DefaultRegion
 	Version string             // of the program
-	Stderr  io.Writer          // gets the log; nil: none
+	Stderr  io.Writer          // gets the log, and may block; nil: none
 	Reload  <-chan os.Signal   // SIGHUP
 	Notify  func(state string) // tells the service manager (sd_notify(3)): see NotifySystemd
 
@@ -104,15 +105,19 @@ func Run(ctx context.Context, o Options) error {
 
 	planner := &planner{host: o.Host, region: o.Region}
 	process := &process{Options: o, configState: planner.configState, port: keptPort{network: o.Network}}
-	s := &supervisor{Options: o, planner: planner, run: process.runNode}
+	log := newLogBuffer(o.Stderr)
+	defer log.close()
+
+	s := &supervisor{Options: o, planner: planner, newLogger: log.newLogger, run: process.runNode}
 	return errors.Join(s.serve(ctx), process.close())
 }
 
 // supervisor runs a node, and restarts it within the process for each reload.
 type supervisor struct {
 	Options
-	planner *planner
-	run     func(ctx context.Context, p *plan, log *slog.Logger, ready func(isAlive func() bool)) error
+	planner   *planner
+	newLogger func(config.Log) *slog.Logger
+	run       func(ctx context.Context, p *plan, log *slog.Logger, ready func(isAlive func() bool)) error
 
 	log      *slog.Logger
 	good     *plan     // the last that started
@@ -137,7 +142,7 @@ func (s *supervisor) serve(ctx context.Context) error {
 
 	defer s.Notify("STOPPING=1")
 	for {
-		s.log = NewLogger(p.node.File.Log, s.Stderr)
+		s.log = s.newLogger(p.node.File.Log)
 		logProblems(s.log.Warn, "configuration: ", p.warnings)
 		logRefused(s.log, p.refusal)
 

@@ -94,6 +94,8 @@ func newRig(t *testing.T) *rig {
 		Options: Options{Host: host, Stderr: &r.out, Reload: r.hup, Notify: r.events.write},
 		planner: &planner{host: host, region: "eu"},
 		run:     r.runStub,
+
+		newLogger: func(c config.Log) *slog.Logger { return NewLogger(c, &r.out) },
 	}
 	return r
 }

@@ -2,16 +2,11 @@ package daemon
 
 import (
 	"context"
-	"io"
-	"log/slog"
 	"net"
 	"os"
 	"sync"
 	"time"
 
-	"golang.org/x/term"
-
-	"mailquorum/internal/config"
 	"mailquorum/internal/wait"
 )
 
@@ -59,34 +54,4 @@ func feedWatchdog(ctx context.Context, notify func(string), alive func() bool) {
 		}
 		wait.For(ctx, interval/2)
 	}
-}
-
-// NewLogger returns the configured logger.
-func NewLogger(c config.Log, w io.Writer) *slog.Logger {
-	var level slog.Level
-	_ = level.UnmarshalText([]byte(c.Level)) // an empty level leaves info
-	opts := &slog.HandlerOptions{Level: level, ReplaceAttr: replaceLogAttr}
-
-	defaultsToJSON := c.Format != "text" && !IsTerminal(w)
-	if c.Format == "json" || defaultsToJSON {
-		return slog.New(slog.NewJSONHandler(w, opts))
-	}
-	return slog.New(slog.NewTextHandler(w, opts))
-}
-
-// replaceLogAttr drops empty hints, and writes durations as "2.5s" instead of nanoseconds.
-func replaceLogAttr(_ []string, a slog.Attr) slog.Attr {
-	switch {
-	case a.Key == "hint" && a.Value.Kind() == slog.KindString && a.Value.String() == "":
-		return slog.Attr{}
-	case a.Value.Kind() == slog.KindDuration:
-		a.Value = slog.StringValue(a.Value.Duration().String())
-	}
-	return a
-}
-
-// IsTerminal reports whether w is a terminal.
-func IsTerminal(w io.Writer) bool {
-	f, ok := w.(*os.File)
-	return ok && term.IsTerminal(int(f.Fd()))
 }
