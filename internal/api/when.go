@@ -44,7 +44,8 @@ func ParsePast(s string, now time.Time) (time.Time, error) {
 }
 
 // ParseSpan reads the start of a silence or maintenance, and either its end or its length. Without a
-// start, or with "now", it begins now. A bare start means the next such time, and a bare end the first after the start.
+// start, or with "now", it begins now. A start such as "22:00" or "Sat 22:00" means the next one, and such an end
+// the first after the start.
 func ParseSpan(from, until, length string, now time.Time) (start, end time.Time, err error) {
 	if (until == "") == (length == "") {
 		return start, end, fmt.Errorf("%w: expected either an end or a length", ErrInvalid)
@@ -67,11 +68,22 @@ func ParseSpan(from, until, length string, now time.Time) (start, end time.Time,
 	return start, start.Add(d), err
 }
 
-// parseNext reads a time. A bare one means the first that is not before earliest.
+// parseNext reads a time. A bare one, or one such as "Sat 22:00", means the first that is not before earliest.
 func parseNext(s string, earliest time.Time) (time.Time, error) {
+	days := 1 // until the same time comes again
+	if words := strings.Fields(s); len(words) == 2 {
+		if day, ok := parseWeekday(words); ok {
+			s, days = words[1], 7
+			if ahead := int(day-earliest.Weekday()+7) % 7; ahead > 0 {
+				t, _, err := parseTime(s, earliest.AddDate(0, 0, ahead))
+				return t, err
+			}
+		}
+	}
+
 	t, isBare, err := parseTime(s, earliest)
 	if isBare && t.Before(earliest) {
-		t, _, err = parseTime(s, earliest.AddDate(0, 0, 1))
+		t, _, err = parseTime(s, earliest.AddDate(0, 0, days))
 	}
 	return t, err
 }

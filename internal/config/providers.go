@@ -188,7 +188,7 @@ func (c checker) checkWindow(at string, w *Window) {
 	}
 
 	_, end, err := api.ParseSpan("", w.Until, "", start.In(c.f.Location))
-	if err != nil {
+	if err != nil || api.IsWeekly(w.Until) { // a day of the week would look as if the window were weekly
 		c.errorf(at+".until", `%s: expected a time such as "2027-03-07 02:00" or 02:00`, quote(w.Until))
 	} else if length := end.Sub(start); length <= 0 || length > maxWindow {
 		c.errorf(at+".until", "expected an end after the start, and at most 7 days between them")
