@@ -68,7 +68,7 @@ func TestLoginWithTLSAndMetricsWithout(t *testing.T) {
 		h.wantAnswer(c, stranger+"/mail/", "", http.StatusUnauthorized, "")
 		h.wantAnswer(c, stranger+"/mail/act/", silence, http.StatusUnauthorized, "")
 	}
-	h.wantAnswer(c, "http://ann:sesame@"+h.listen+"/act/", silence, http.StatusForbidden, "The forms need a login")
+	h.wantAnswer(c, "http://ann:sesame@"+h.listen+"/act/", silence, http.StatusForbidden, "log in at https://")
 
 	ann := "https://ann:sesame@" + login + "/mail"
 	h.wantAnswer(c, ann+"/runbook", "", http.StatusOK, `<h2 id="whom-do-i-call">`)

@@ -20,6 +20,7 @@ func (c *Coordinator) registerMetrics() {
 		for _, result := range []string{"sent", "failed", "refused"} {
 			m.Counter("mailquorum_notifications_total", d.Name(), string(store.Trigger), result)
 			m.Counter("mailquorum_notifications_total", d.Name(), string(store.Resolve), result)
+			m.Counter("mailquorum_notifications_total", d.Name(), store.ReminderRevision, result)
 		}
 	}
 

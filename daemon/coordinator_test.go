@@ -94,10 +94,11 @@ func TestEveryDestinationGetsTheLinks(t *testing.T) {
 		config.PagerDuty:    {`{"href":"https://trace","text":"trace"}`, "eu refused"},
 		config.Teams:        {`"contentType":"application/vnd.microsoft.card.adaptive"`, `"type":"Action.OpenUrl"`},
 		config.Slack:        {"https://trace|trace"},
+		config.GoogleChat:   {"https://trace|trace"},
 	} {
 		to := config.NodeDestination{Name: string(kind), Secret: url, Token: token}
 		to.Destination = config.Destination{Type: kind, URL: srv.URL, URLs: []string{srv.URL}, Allow: []string{"127.0.0.1"}}
-		d, err := Network{}.newDestination(to, "", 1, nil)
+		d, err := Network{}.newDestination(to, &config.Node{File: &config.File{}}, 1, nil)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -6,16 +6,16 @@ import (
 	"fmt"
 	"log/slog"
 	"slices"
+	"strings"
 	"time"
 
 	"mailquorum/coordinator/notify"
 	"mailquorum/coordinator/notify/alertmanager"
+	"mailquorum/coordinator/notify/chat"
 	"mailquorum/coordinator/notify/command"
 	"mailquorum/coordinator/notify/mail"
 	"mailquorum/coordinator/notify/pagerduty"
 	"mailquorum/coordinator/notify/post"
-	"mailquorum/coordinator/notify/slack"
-	"mailquorum/coordinator/notify/teams"
 	"mailquorum/coordinator/notify/webhook"
 	"mailquorum/internal/config"
 	"mailquorum/internal/roster"
@@ -28,7 +28,7 @@ import (
 func (w Network) Destinations(n *config.Node, coordinators int, submit mail.SubmitFunc) ([]notify.Destination, error) {
 	var all []notify.Destination
 	for _, d := range n.Destinations {
-		to, err := w.newDestination(d, n.URL, coordinators, submit)
+		to, err := w.newDestination(d, n, coordinators, submit)
 		if err != nil {
 			return nil, fmt.Errorf("destination %s: %w", d.Name, err)
 		}
@@ -38,7 +38,7 @@ func (w Network) Destinations(n *config.Node, coordinators int, submit mail.Subm
 }
 
 func (w Network) newDestination(
-	d config.NodeDestination, statusURL string, coordinators int, submit mail.SubmitFunc,
+	d config.NodeDestination, n *config.Node, coordinators int, submit mail.SubmitFunc,
 ) (notify.Destination, error) {
 	to := w.PostConfig(d.Secret, d.Allow)
 	to.Token = d.Token
@@ -50,20 +50,18 @@ func (w Network) newDestination(
 			Name:       d.Name,
 			RoutingKey: d.Secret,
 			URL:        d.URL,
-			ClientURL:  statusURL,
+			ClientURL:  n.URL,
 			Sharing:    coordinators,
 			Transport:  w.Dialer().Client().Transport,
 		})
 	case config.Alertmanager:
 		return alertmanager.New(alertmanager.Config{Name: d.Name, URLs: d.URLs, Post: to})
 	case config.Webhook:
-		return webhook.New(webhook.Config{Name: d.Name, Post: to, Secret: d.Key, URL: statusURL})
+		return webhook.New(webhook.Config{Name: d.Name, Post: to, Secret: d.Key, URL: n.URL})
 	case config.Mail:
 		return mail.New(mail.Config{Name: d.Name, To: d.To, Submit: submit})
-	case config.Teams:
-		return teams.New(teams.Config{Name: d.Name, Post: to})
-	case config.Slack:
-		return slack.New(slack.Config{Name: d.Name, Post: to})
+	case config.Slack, config.Teams, config.GoogleChat:
+		return chat.New(chat.Config{Name: d.Name, Format: chatFormats[d.Type], Post: to, OwnText: ownText(n.File)})
 	case config.Command:
 		return command.New(command.Config{Name: d.Name, Program: d.Program})
 	}
@@ -73,22 +71,51 @@ func (w Network) newDestination(
 	return nil, fmt.Errorf("unknown type %q", d.Type)
 }
 
+var chatFormats = map[config.DestinationType]chat.Format{
+	config.Slack:      chat.Slack,
+	config.Teams:      chat.Teams,
+	config.GoogleChat: chat.GoogleChat,
+}
+
+// ownText returns the text of the file, and the servers of its accounts, which it need not spell out.
+func ownText(f *config.File) string {
+	parts := []string{string(f.Text)}
+	for _, a := range f.Accounts {
+		parts = append(parts, a.SendServer(), a.ReadServer())
+	}
+	return strings.Join(parts, "\n")
+}
+
 // PostConfig returns the settings for requests to a secret URL.
 func (w Network) PostConfig(url secret.Secret, allow []string) post.Config {
 	return post.Config{URL: url, Allow: config.Prefixes(allow), Dialer: w.Dialer()}
 }
 
-// notificationRoutes returns a route for each destination. One that gets nothing is listed too, so that it
-// can still resolve its open alerts. A service of the roster that the file lacks takes the file's alerts.
-func notificationRoutes(n *config.Node, r *roster.Roster, destinations []notify.Destination) (routes []notify.Route) {
+// alertsByService returns each service's alerts. One that is only in the roster takes the top-level settings.
+func alertsByService(f *config.File, r *roster.Roster) map[string]config.Alerts {
 	alerts := map[string]config.Alerts{}
 	for _, s := range r.Services {
-		alerts[s.Name] = n.File.Alerts
+		alerts[s.Name] = f.Alerts
 	}
-	for _, s := range n.File.Services {
+	for _, s := range f.Services {
 		alerts[s.Name] = s.Alerts
 	}
+	return alerts
+}
 
+// reminderIntervals returns alerts.repeat for each service.
+func reminderIntervals(f *config.File, r *roster.Roster) map[string]time.Duration {
+	intervals := map[string]time.Duration{}
+	for service, alerts := range alertsByService(f, r) {
+		intervals[service] = *alerts.Repeat
+	}
+	return intervals
+}
+
+// notificationRoutes returns a route for each destination. One that gets nothing is listed too, so that it
+// can still resolve its open alerts.
+func notificationRoutes(n *config.Node, r *roster.Roster, destinations []notify.Destination) (routes []notify.Route) {
+	alerts := alertsByService(n.File, r)
 	for i, d := range n.Destinations {
 		route := notify.Route{To: destinations[i], Only: &notify.Selection{AlertsAreTickets: n.File.AlertsAreTickets()}}
 		for _, s := range r.Services {

@@ -3,7 +3,9 @@ package daemon
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
+	"io/fs"
 	"net"
 	"net/http"
 	"net/url"
@@ -83,7 +85,7 @@ func (p *process) listOptionalPorts(a *assembly) (ports []*optionalPort, _ error
 			return node.StartHTTP(l, a.public, a.log.With("view", "public"))
 		})
 	}
-	if now.LoginListen == "" || a.Coordinator == nil {
+	if a.Coordinator == nil || !p.shouldHaveLogin(a.plan) {
 		return ports, nil
 	}
 
@@ -103,6 +105,21 @@ func (p *process) listOptionalPorts(a *assembly) (ports []*optionalPort, _ error
 		return file.StartHTTP(l, serve, a.log.With("view", "login"))
 	})
 	return ports, nil
+}
+
+// shouldHaveLogin reports whether this host is meant to serve the login. Since apply does not copy web.yml, a host that
+// has joined is not, until it gets that file or the links in alerts may lead to it.
+func (p *process) shouldHaveLogin(plan *plan) bool {
+	if plan.node.File.HTTP.LoginListen == "" {
+		return false
+	}
+
+	isMissing := func(path string) bool {
+		_, err := os.Stat(path)
+		return errors.Is(err, fs.ErrNotExist)
+	}
+	hasOnlyJoined := !plan.isAlone && isMissing(p.Host.File)
+	return !hasOnlyJoined || plan.node.MayBeLinkedTo() || !isMissing(p.Host.ConfigPath(setup.LoginFile))
 }
 
 // optionalPort is an HTTP port without which mail can still be tested. Its address may be missing for a while, as that

@@ -193,7 +193,7 @@ func (p *process) newNode(a *assembly) (err error) {
 	if address := plan.node.Region.MeshListen; address != "" && plan.self.Address != "" {
 		cfg.Listener, err = p.Network.listen(address)
 		if err != nil {
-			return fmt.Errorf("listening for the mesh: %w", err)
+			return fmt.Errorf("listening for the mesh: %w. Free that port, or give the region's address another", err)
 		}
 		a.cleanups = append(a.cleanups, func() { cfg.Listener.Close() })
 	}

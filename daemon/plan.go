@@ -58,6 +58,7 @@ type planner struct {
 
 	latest  *bundle.Latest // nil before the first plan of a cluster
 	running *bundle.Bundle // the last that started; may be nil
+	node    *config.Node   // of running, with the secrets that it had at that start
 	failed  *bundle.Bundle // the newest version, if it loads but does not start
 	failure error
 
@@ -181,7 +182,7 @@ func (pl *planner) planInCluster(s setup.State) (*plan, error) {
 	// The host signed for itself while it was alone. A signing key that was replaced may have been stolen.
 	isTrusted := s.Running.IsSignedBy(s.Newest.Signer) || s.Running.IsSignedBy(s.Key.Public())
 	if isTrusted && !bundle.Equal(s.Running, pl.failed) {
-		n, err := pl.host.Load(s, s.Running)
+		n, err := pl.loadRunning(s)
 		if err == nil && n.Name == self.Name {
 			p.node = n
 			p.running = s.Running
@@ -189,6 +190,26 @@ func (pl *planner) planInCluster(s setup.State) (*plan, error) {
 		}
 	}
 	return p, p.makeIdle()
+}
+
+// loadRunning loads the last version that started. That may fail by now, above all if the newest version has bound one
+// of the host's own secrets to other servers. The file of that secret may then hold a password for those servers, which
+// the old ones must not get. So the old version goes on with the secrets that it had. After a restart those are
+// gone, and it runs without that secret.
+func (pl *planner) loadRunning(s setup.State) (*config.Node, error) {
+	n, err := pl.host.Load(s, s.Running)
+	switch {
+	case err == nil:
+		return n, nil
+	case pl.node != nil:
+		return pl.node, nil
+	}
+
+	n, err = pl.host.Inspect(s, s.Running)
+	if err == nil {
+		n.DropWhatLacksSecrets()
+	}
+	return n, err
 }
 
 // makeIdle plans a node without jobs. It stays in the mesh, to say why and to get the next version.
@@ -258,6 +279,7 @@ func (pl *planner) recordStart(p *plan) error {
 		return nil
 	}
 	pl.running = p.running
+	pl.node = p.node
 	return pl.host.SaveRunning(p.running)
 }
 

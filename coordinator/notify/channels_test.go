@@ -16,14 +16,14 @@ import (
 	"time"
 
 	"mailquorum/coordinator/notify"
+	"mailquorum/coordinator/notify/chat"
 	"mailquorum/coordinator/notify/mail"
 	"mailquorum/coordinator/notify/pagerduty"
 	"mailquorum/coordinator/notify/post"
-	"mailquorum/coordinator/notify/slack"
-	"mailquorum/coordinator/notify/teams"
 	"mailquorum/coordinator/notify/webhook"
 	"mailquorum/coordinator/records/store"
 	"mailquorum/internal/api"
+	"mailquorum/internal/decision/verdict"
 	"mailquorum/internal/decision/vote"
 	"mailquorum/internal/roster"
 	"mailquorum/internal/secret"
@@ -37,8 +37,9 @@ func sampleEvents() []notify.Event {
 	onset := time.Date(2026, 12, 26, 7, 29, 11, 0, time.UTC)
 	gateway := roster.Provider{Kind: roster.Gateway, Name: "mimecast"}
 	inbound := wording.MailFault{
-		MailFlow: wording.MailFlow{Domain: "example.com", Direction: roster.Inbound},
-		Level:    api.LevelOutage, Cause: vote.Vote{Reason: vote.Overdue}, IsBlocked: true, BlockedFor: 2 * time.Minute,
+		MailFlow:  wording.MailFlow{Domain: "example.com", Direction: roster.Inbound},
+		Condition: verdict.Stuck,
+		Level:     api.LevelOutage, Cause: vote.Vote{Reason: vote.Overdue}, IsBlocked: true, BlockedFor: 2 * time.Minute,
 		Suspects: []roster.Provider{gateway, {Kind: roster.Mailbox, Name: "microsoft"}}, CallFirst: gateway,
 		Regions: []string{"eu-west", "us-east"}, AllRegions: 2,
 	}
@@ -129,8 +130,9 @@ func TestHowEachChannelShowsAMessage(t *testing.T) {
 	to := post.Config{URL: secret.New(server.URL), Allow: []netip.Prefix{netip.MustParsePrefix("127.0.0.0/8")}}
 	for _, d := range []notify.Destination{
 		must(pagerduty.New(pagerduty.Config{RoutingKey: secret.New("key"), Transport: testnet.Transport{Handler: record}})),
-		must(slack.New(slack.Config{Post: to})),
-		must(teams.New(teams.Config{Post: to})),
+		must(chat.New(chat.Config{Name: "slack", Format: chat.Slack, Post: to, OwnText: "example.com"})),
+		must(chat.New(chat.Config{Name: "teams", Format: chat.Teams, Post: to, OwnText: "example.com"})),
+		must(chat.New(chat.Config{Name: "google-chat", Format: chat.GoogleChat, Post: to, OwnText: "example.com"})),
 		must(webhook.New(webhook.Config{Post: to})),
 		must(mail.New(mail.Config{Name: "mail", To: "ops@example.org", Submit: submit})),
 	} {

@@ -275,7 +275,15 @@ func isInbox(d Destination) bool {
 	return ok && in.IsInbox()
 }
 
-// Forgetful is a Destination that loses its alerts when it restarts. See SendReminder.
+// ChatRoom is a Destination in which a message scrolls out of sight, so it needs reminders. See Pipeline.Remind.
+type ChatRoom interface{ IsChatRoom() bool }
+
+func isChatRoom(d Destination) bool {
+	room, ok := d.(ChatRoom)
+	return ok && room.IsChatRoom()
+}
+
+// Forgetful is a Destination that loses its alerts when it restarts. See Pipeline.Refresh.
 type Forgetful interface{ Forgets() bool }
 
 func isForgetful(d Destination) bool {

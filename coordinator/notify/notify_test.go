@@ -127,7 +127,7 @@ func (f *forgetful) wantActions(t *testing.T, want ...store.Action) {
 
 // Reminders go only to forgetful destinations that got the trigger. Another coordinator's
 // intent to resolve does not stop them, because it may be forged.
-func TestForgetfulDestinationsAreReminded(t *testing.T) {
+func TestForgetfulDestinationsGetAlertsAgain(t *testing.T) {
 	w := newWorld(t)
 	told, untold, remembers := &forgetful{name: "told"}, &forgetful{name: "untold"}, &forgetful{name: "remembers"}
 	st := store.NewInMemory()
@@ -160,8 +160,8 @@ func TestForgetfulDestinationsAreReminded(t *testing.T) {
 	}
 	remind := func(what string, n int) {
 		t.Helper()
-		if p.SendReminder(t.Context(), alertID(1)); len(told.got) != n {
-			t.Errorf("reminders in all, after SendReminder %s = %d, want %d", what, len(told.got), n)
+		if p.Refresh(t.Context(), alertID(1)); len(told.got) != n {
+			t.Errorf("reminders in all, after Refresh %s = %d, want %d", what, len(told.got), n)
 		}
 	}
 	st.Note(store.Change{Jobs: []store.Job{notify.TriggerJob(time.Now(), event(alertID(1)))}})

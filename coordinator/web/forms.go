@@ -37,6 +37,7 @@ type actPage struct {
 	Incident *api.Incident // nil: none
 	Answer   answer        // of the incident
 	Decision *decisionForm // nil if there is no provider to choose
+	LoginURL string        // as in Options
 
 	Domain    string   // that the link was about, or the only one; may be empty
 	Coverages []choice // what a silence or maintenance can be for
@@ -151,7 +152,7 @@ func (p actPage) Typed(kind, field string) string {
 
 func (s *server) newActPage(r *http.Request) (actPage, error) {
 	st := s.source.Overview()
-	p := actPage{Status: st, frame: newFrame(r, st)}
+	p := actPage{Status: st, frame: newFrame(r, st), LoginURL: s.LoginURL}
 	p.Title = "Silence, maintenance and announcements"
 	p.Tone = "none"
 	domains := st.Domains()

@@ -48,16 +48,16 @@ type answer struct {
 	Blind                  bool
 
 	// The rest is set for an incident.
-	Incident *api.Incident
-	Now      time.Time
-	Root     string
-	CanAct   bool
-	Where    string // the mail stops, if the headline does not say that
-	Affected string // the domains
-	Users    []string
-	Contacts []contact // one of them is at fault; call the first one first
-	QueueID  string    // of a mail that the provider holds
-	Links    []notify.Link
+	Incident  *api.Incident
+	Now       time.Time
+	Root      string
+	IsAtPager bool   // some pager has accepted its alert
+	Where     string // the mail stops, if the headline does not say that
+	Affected  string // the domains
+	Users     []string
+	Contacts  []contact // one of them is at fault; call the first one first
+	QueueID   string    // of a mail that the provider holds
+	Links     []notify.Link
 }
 
 // Confirmation says when the incident was detected, and when its provider confirmed it.
@@ -163,11 +163,13 @@ func (s *server) answerIncident(f frame, st api.Status, in api.Incident) answer 
 		Incident: &in,
 		Now:      st.Now,
 		Root:     f.Root,
-		CanAct:   f.User != "",
 		Affected: wording.AffectedDomains(domains, in),
 		Contacts: s.listContacts(in),
 		Links:    s.source.IncidentLinks(in),
 	}
+	a.IsAtPager = slices.ContainsFunc(in.Timeline, func(e api.Event) bool {
+		return e.What == api.Alerted && slices.Contains(s.Pagers, e.Via)
+	})
 	if in.State == api.IncidentOpen && in.Lead != "" {
 		a.Headline = in.Lead
 		a.Where = wording.Headline(in) + "."

@@ -70,6 +70,8 @@ type Options struct {
 	Services   map[string]ServiceInfo // by name
 	Support    map[string]string      // how to reach a provider, by its name; not public
 	OwnServers map[string]string      // as in wording.Contacts; not public
+	Pagers     []string               // the destinations at which people may be able to acknowledge an alert
+	LoginURL   string                 // of the same pages with forms; "": this host has no login
 	PublicURL  string                 // of the public view, for links in its feed and summary
 	PublicHelp string                 // one line for the readers of the public view
 	ByDomain   bool                   // PublicHandler has no view of all domains

@@ -191,23 +191,32 @@ func WatchedAddressWarning(domain string) string {
 // maxIdle is how long a sender keeps an idle connection.
 const maxIdle = 4 * time.Minute
 
-func (c adviser) warnAboutAccounts() {
+// UsedAccounts returns the names of the accounts that send or receive test messages, or their bounces.
+func (f *File) UsedAccounts() map[string]bool {
 	used := map[string]bool{}
-	slowest := map[string]time.Duration{} // of the routes on which each account sends
-	for _, s := range c.f.Services {
+	for _, s := range f.Services {
 		for _, r := range s.Routes {
-			slowest[r.From] = max(slowest[r.From], c.f.intervalOf(s, r)*time.Duration(len(c.f.Voters(s))))
-
-			for _, name := range append(c.f.bounceAccounts(r, ""), r.From, r.To) {
+			for _, name := range append(f.bounceAccounts(r, ""), r.From, r.To) {
 				used[name] = true
 			}
-			c.warnMicrosoftTraps(s, r)
 		}
 		for _, r := range s.Variants {
 			used[r.To] = true
 		}
 	}
+	return used
+}
 
+func (c adviser) warnAboutAccounts() {
+	slowest := map[string]time.Duration{} // of the routes on which each account sends
+	for _, s := range c.f.Services {
+		for _, r := range s.Routes {
+			slowest[r.From] = max(slowest[r.From], c.f.intervalOf(s, r)*time.Duration(len(c.f.Voters(s))))
+			c.warnMicrosoftTraps(s, r)
+		}
+	}
+
+	used := c.f.UsedAccounts()
 	for name, a := range c.f.Accounts {
 		at := entry("accounts", name)
 		if !used[name] {

@@ -18,11 +18,11 @@ import (
 type Destination struct {
 	// Type is one of these. pagerduty: its secret is the integration key of the Events API v2; the optional
 	// NAME.webhook verifies acknowledgements that PagerDuty posts to /hooks/NAME. slack (also Mattermost, Rocket.Chat,
-	// Discord) and teams: its secret is the URL of the incoming webhook. webhook: the same, for JSON in Alertmanager's
-	// format; the optional NAME.key signs each request. alertmanager: needs no secret. These two may have NAME.token, a
-	// bearer token, or NAME.basic-auth with USER:PASSWORD. A secret URL may hold USER:PASSWORD@. command: runs the
-	// program commands/NAME, which root has put into each coordinator's configuration directory. mail: no secret; a
-	// host with both jobs sends it through any account that can still send, so it suits tickets.
+	// Discord), teams and google-chat: its secret is the URL of the incoming webhook. webhook: the same, for JSON in
+	// Alertmanager's format; the optional NAME.key signs each request. alertmanager: needs no secret. These two may have
+	// NAME.token, a bearer token, or NAME.basic-auth with USER:PASSWORD. A secret URL may hold USER:PASSWORD@. command:
+	// runs the program commands/NAME, which root has put into each coordinator's configuration directory. mail: no
+	// secret; a host with both jobs sends it through any account that can still send, so it suits tickets.
 	// docs/works-with.md has the details. Required.
 	Type DestinationType `yaml:"type"`
 
@@ -55,13 +55,19 @@ const (
 	PagerDuty    DestinationType = "pagerduty"
 	Slack        DestinationType = "slack"
 	Teams        DestinationType = "teams"
+	GoogleChat   DestinationType = "google-chat"
 	Webhook      DestinationType = "webhook"
 	Alertmanager DestinationType = "alertmanager"
 	Command      DestinationType = "command"
 	Mail         DestinationType = "mail"
 )
 
-var destinationTypes = []DestinationType{PagerDuty, Slack, Teams, Webhook, Alertmanager, Command, Mail}
+var destinationTypes = []DestinationType{PagerDuty, Slack, Teams, GoogleChat, Webhook, Alertmanager, Command, Mail}
+
+// MayBePager reports whether people may be able to acknowledge an alert at a destination of this type.
+func (t DestinationType) MayBePager() bool {
+	return t == PagerDuty || t == Alertmanager || t == Webhook
+}
 
 // The further secrets of a destination have its name and one of these.
 const (
@@ -99,7 +105,7 @@ func (c checker) checkDestinations() {
 			c.checkPagerDuty(at, d)
 		case Alertmanager:
 			c.checkAlertmanager(at, name, d)
-		case Slack, Teams, Webhook:
+		case Slack, Teams, GoogleChat, Webhook:
 			reason := fmt.Sprintf("is a secret, because anyone who knows it can post there: put it into %s/%s, "+
 				"or export it as %s", SecretsDir, name, SecretVariable(name))
 			c.forbid(at, reason, "url", "urls")
@@ -212,8 +218,12 @@ func (l loader) loadDestination(name string, destination *Destination) NodeDesti
 			l.errorf(at, "the secret %s is not an integration key of the Events API v2: expected 32 characters", name)
 		}
 		d.Key = l.readSecret(at, Need{Name: name + webhookSuffix, Servers: "PagerDuty's webhook", IsOptional: true})
-	case Slack, Teams, Webhook:
+	case Slack, Teams, GoogleChat, Webhook:
 		d.Secret = l.readURL(at, Need{Name: name, Content: "the URL of the webhook"}, d.Allow)
+		if room, _ := RecognizeChatRoom(d.Secret); room.Type != "" && room.Type != d.Type {
+			l.warnf(at+".type", "the secret %s is a URL of %s, which does not take messages of this type: use %s",
+				name, room.Service, room.Type)
+		}
 	case Command:
 		var err error
 		d.Program, err = l.source.Program(name)

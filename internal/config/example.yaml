@@ -26,7 +26,7 @@ providers:
 
 destinations:
   on-call: {type: pagerduty}
-  room: {type: slack}
+  room: {type: slack}  # or teams, or google-chat
   tickets: {type: mail, to: ops@example.net}  # outside the monitored domains
 
 # The destinations under `page` get an alert once mail has been blocked for two minutes, or immediately with `for: 0s`.

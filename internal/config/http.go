@@ -16,7 +16,8 @@ type HTTP struct {
 
 	// LoginListen is the host:port at which coordinators serve the status page and the API behind a login, with forms
 	// for silences, notes and other actions. Each needs web.yml in its configuration directory, with users and perhaps
-	// TLS, in the format of Prometheus. It needs url too. Default: none.
+	// TLS, in the format of Prometheus. A host that has joined may do without, unless url
+	// may lead to it. The login needs url too, unless it is on loopback. Default: none.
 	LoginListen string `yaml:"login_listen,omitempty"`
 
 	// MetricsListen is the host:port of a server for /metrics, /-/healthy and /-/ready alone, without
@@ -75,7 +76,7 @@ func (c checker) checkHTTP() {
 		taken = append(taken, l)
 	}
 
-	if h.LoginListen != "" && h.URL == "" && !c.has("regions") {
+	if h.lacksLoginURL() && !c.has("regions") {
 		c.errorf("http.login_listen", "url is missing: add the address at which people log in")
 	}
 
@@ -96,6 +97,11 @@ func (c checker) checkHTTP() {
 	if links.Trace != "" && !strings.Contains(links.Trace, "TRACE") {
 		c.errorf("links.trace", "the URL needs the word TRACE in place of the trace ID")
 	}
+}
+
+// lacksLoginURL reports whether people could reach the login from elsewhere, and URL does not say where.
+func (h HTTP) lacksLoginURL() bool {
+	return h.LoginListen != "" && !IsLoopbackAddress(h.LoginListen) && h.URL == ""
 }
 
 // listener is a port of the file.

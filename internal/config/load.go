@@ -77,6 +77,44 @@ type NodeRoute struct {
 	DKIMKey crypto.Signer // nil without a selector
 }
 
+// FindMissingAccount returns an account of a route whose secret is not at hand, or "". See ErrElsewhere.
+func (n *Node) FindMissingAccount(r NodeRoute) string {
+	for _, name := range append([]string{r.From, r.To}, r.Bounces...) {
+		if n.Accounts[name].IsElsewhere {
+			return name
+		}
+	}
+	return ""
+}
+
+// DropWhatLacksSecrets removes the routes and the pagers whose secrets are not at hand, so that the rest can run.
+func (n *Node) DropWhatLacksSecrets() {
+	n.Routes = slices.DeleteFunc(n.Routes, func(r NodeRoute) bool { return n.FindMissingAccount(r) != "" })
+	n.Destinations = slices.DeleteFunc(n.Destinations, func(d NodeDestination) bool {
+		return d.Type == PagerDuty && d.Secret.Empty()
+	})
+}
+
+// LoginURL returns the address at which people log in to the region's status page, or "" if the file has no login.
+func (n *Node) LoginURL() string {
+	if n.File.HTTP.LoginListen == "" {
+		return ""
+	}
+	return strings.TrimSuffix(cmp.Or(n.Region.URL, n.File.HTTP.URL, "http://"+n.File.HTTP.LoginListen), "/")
+}
+
+// MayBeLinkedTo reports whether the links in alerts may lead to this region's login. They do not if there are none, or
+// if they name the login's port at another host. Any other address may be that of a proxy.
+func (n *Node) MayBeLinkedTo() bool {
+	shared, err := url.Parse(n.File.HTTP.URL)
+	if n.Region.URL != "" || n.File.HTTP.URL == "" || err != nil {
+		return n.Region.URL != ""
+	}
+
+	_, port := splitAddress(n.File.HTTP.LoginListen)
+	return shared.Port() != strconv.Itoa(port) || strings.EqualFold(shared.Hostname(), hostOf(n.Region.Address))
+}
+
 // loader gathers what one region needs.
 type loader struct {
 	*document

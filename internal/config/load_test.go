@@ -41,7 +41,7 @@ func TestDefaults(t *testing.T) {
 		n.Destinations[0].URL,
 		fmt.Sprint(n.Controls[0].Address, " ", n.Controls[1].Address, " ", n.Controls[2].Address),
 	}, `
-		{info auto} {[on-call] [] 2m0s 1m0s} 2m0s 5m0s
+		{info auto} {[on-call] [] 2m0s 1m0s 1h0m0s} 2m0s 5m0s
 		127.0.0.1:9310 :7946 http://127.0.0.1:9310
 		canary@example.com implicit implicit [INBOX]
 		https://events.pagerduty.com

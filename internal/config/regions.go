@@ -139,7 +139,7 @@ func (c checker) checkRegion(at string, g *Region) {
 
 	if g.URL != "" {
 		c.checkURL(at+".url", g.URL, "https", "http")
-	} else if c.f.HTTP.LoginListen != "" && c.f.HTTP.URL == "" && g.Jobs != roster.Agent {
+	} else if c.f.HTTP.lacksLoginURL() && g.Jobs != roster.Agent {
 		c.errorf(at+".url", "url is missing: add the address at which people log in, here or under http")
 	}
 }

@@ -98,6 +98,16 @@ func accountSecret(name string, a *Account, region string) string {
 	return name
 }
 
+// AccountSecrets returns the names of the secrets that an account may have, whether or not they exist.
+func (f *File) AccountSecrets(name string) []string {
+	a := f.Accounts[name]
+	names := []string{accountSecret(name, a, ""), name + ClientSecretSuffix, name + clientCertSuffix}
+	for _, region := range sortedNames(a.Logins) {
+		names = append(names, accountSecret(name, a, region))
+	}
+	return names
+}
+
 // checkSecretNames checks that no two things share a secret, and that host_secrets names only secrets.
 func (c checker) checkSecretNames() {
 	owners := map[string]string{tokenSecret: "the API", DeadManSecret: "dead_man", historySecret: "the history"}

@@ -65,12 +65,23 @@ type Alerts struct {
 	// Slow is the delivery delay that opens a ticket once it has lasted ten minutes. With 0s, any unusual delay opens a
 	// ticket immediately. Default: 1m.
 	Slow *time.Duration `yaml:"slow,omitempty"`
+
+	// Repeat is how often the chat rooms that got an alert are reminded of it while its mail still fails, at least 5m.
+	// With 0s, they get no reminders. A silence pauses them, and an acknowledgement in PagerDuty ends them. Default: 1h.
+	Repeat *time.Duration `yaml:"repeat,omitempty"`
 }
+
+// The default and the minimum of Alerts.Repeat.
+const (
+	defaultRepeat = time.Hour
+	minRepeat     = 5 * time.Minute
+)
 
 func (c checker) checkDefaultAlerts() {
 	c.checkAlerts("alerts", c.f.Alerts)
 	c.f.Alerts.For = cmp.Or(c.f.Alerts.For, new(roster.DefaultFor))
 	c.f.Alerts.Slow = cmp.Or(c.f.Alerts.Slow, new(roster.DefaultSlow))
+	c.f.Alerts.Repeat = cmp.Or(c.f.Alerts.Repeat, new(defaultRepeat))
 
 	names := sortedNames(c.f.Destinations)
 	listsOnlyTickets := c.f.AlertsAreTickets() && c.f.hasAlerts(func(a Alerts) bool { return len(a.Ticket) > 0 })
@@ -150,6 +161,9 @@ func (c checker) checkAlerts(at string, a Alerts) {
 		for i, name := range names {
 			findNamed(c.document, index(path, i), "destination", name, c.f.Destinations)
 		}
+	}
+	if a.Repeat != nil && *a.Repeat != 0 && *a.Repeat < minRepeat {
+		c.errorf(at+".repeat", "expected at least 5m, or 0s for no reminders")
 	}
 }
 
@@ -258,6 +272,7 @@ func (c expander) addService(path string, s *Service) {
 	}
 	s.Alerts.For = cmp.Or(s.Alerts.For, c.f.Alerts.For)
 	s.Alerts.Slow = cmp.Or(s.Alerts.Slow, c.f.Alerts.Slow)
+	s.Alerts.Repeat = cmp.Or(s.Alerts.Repeat, c.f.Alerts.Repeat)
 
 	c.f.Services = append(c.f.Services, s)
 }

@@ -65,9 +65,9 @@ func TestTypicalFile(t *testing.T) {
 		got = append(got, fmt.Sprintf("%s: %s %q", name, f.Regions[name].Jobs, f.Regions[name].Address))
 	}
 	expectLines(t, append(got, describeRoutes(n)...), `
-		example.com-inbound: "Mail to example.com" at mimecast, 2 routes, every 2m20s, {[on-call room] [room] 2m0s 1m0s}
-		example.com-outbound: "Mail from example.com" at mimecast, 2 routes, every 4m0s, {[on-call room] [room] 2m0s 1m0s}
-		example.com-internal: "Mail within example.com" at mimecast, 1 routes, every 16m0s, {[on-call room] [room] 2m0s 1m0s}
+		example.com-inbound: "Mail to example.com" at mimecast, 2 routes, every 2m20s, {[on-call room] [room] 2m0s 1m0s 1h0m0s}
+		example.com-outbound: "Mail from example.com" at mimecast, 2 routes, every 4m0s, {[on-call room] [room] 2m0s 1m0s 1h0m0s}
+		example.com-internal: "Mail within example.com" at mimecast, 1 routes, every 16m0s, {[on-call room] [room] 2m0s 1m0s 1h0m0s}
 		inside: example.com, mail.example.com:465, mail.example.com:993
 		outside-1: fastmail, smtp.fastmail.com:465, imap.fastmail.com:993
 		outside-2: mailbox.org, smtp.mailbox.org:465, imap.mailbox.org:993
@@ -184,9 +184,9 @@ providers:
 		got = append(got, line)
 	}
 	expectLines(t, got, `
-		example.com-internal "Mail within London" {[team] [room] 0s 5m0s}, Mar 6 22:00 for 4h0m0s, Apr 1 10:00 for 1h0m0s
-		large "" {[on-call] [] 2m0s 5m0s}, Apr 1 10:00 for 1h0m0s
-		other "" {[on-call] [room] 2m0s 5m0s}`)
+		example.com-internal "Mail within London" {[team] [room] 0s 5m0s 1h0m0s}, Mar 6 22:00 for 4h0m0s, Apr 1 10:00 for 1h0m0s
+		large "" {[on-call] [] 2m0s 5m0s 1h0m0s}, Apr 1 10:00 for 1h0m0s
+		other "" {[on-call] [room] 2m0s 5m0s 1h0m0s}`)
 }
 
 // withLogins returns a file with one route, whose two accounts have these logins.

@@ -126,7 +126,7 @@ var Families = []Family{
 
 	// The monitor itself.
 	{"mailquorum_notifications_total", Counter, []string{"destination", "action", "result"},
-		"Attempts to notify, by action (trigger, resolve) and result (sent, failed, refused)."},
+		"Attempts to notify, by action (trigger, resolve, reminder) and result (sent, failed, refused)."},
 	{"mailquorum_notifications_waiting", Gauge, nil,
 		"Notifications that are due, and that their destination has not accepted yet."},
 	{"mailquorum_dead_man_pings_total", Counter, []string{"result"},

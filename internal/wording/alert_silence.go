@@ -97,6 +97,12 @@ func TestAlert(mail MailFlows, host, author string, until time.Time) (start, end
 	return start, testAlertOver(host)
 }
 
+// ChatRoomTest is the message with which init tries a chat room.
+func ChatRoomTest(domain string) Notification {
+	return newNotification("TEST: mailquorum", []string{"This room will get messages about the mail of " + domain + "."},
+		"Somebody is setting up the monitor. Nothing is wrong.")
+}
+
 // DestinationTest words a message that a host sends to try one destination, and its resolve.
 func DestinationTest(host string) (start, end Notification) {
 	start = newNotification("Test alert from "+host,

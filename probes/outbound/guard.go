@@ -26,7 +26,7 @@ func (g *Guard) allows(address string) bool {
 	parsed, _ := netip.ParseAddrPort(address) // an invalid one is neither listed nor public
 	plain := parsed.Addr().Unmap().WithZone("")
 	isListed := slices.ContainsFunc(g.Allow, func(p netip.Prefix) bool { return p.Contains(plain) })
-	isAllowedPublic := g.Public && isPublic(parsed.Addr())
+	isAllowedPublic := g.Public && IsPublic(parsed.Addr())
 	return isListed || isAllowedPublic
 }
 
@@ -81,7 +81,7 @@ func (d Dialer) checkProxied(ctx context.Context, host string) error {
 	defer cancel()
 
 	addresses, err := d.resolver.LookupNetIP(ctx, "ip", host)
-	isInner := slices.ContainsFunc(addresses, func(a netip.Addr) bool { return !isPublic(a) })
+	isInner := slices.ContainsFunc(addresses, func(a netip.Addr) bool { return !IsPublic(a) })
 	mayBeInner := err != nil && !publicName.MatchString(host)
 	if isInner || mayBeInner {
 		return fmt.Errorf("%w: %s", ErrForbidden, host)
@@ -106,10 +106,10 @@ var special = func() (out []netip.Prefix) {
 // allocated is all of IPv6 that is in use as global unicast.
 var allocated = netip.MustParsePrefix("2000::/3")
 
-// isPublic reports whether an address is globally reachable. That excludes loopback,
+// IsPublic reports whether an address is globally reachable. That excludes loopback,
 // link-local, private and shared addresses, cloud metadata services, and addresses that
 // embed another one.
-func isPublic(a netip.Addr) bool {
+func IsPublic(a netip.Addr) bool {
 	a = a.Unmap()
 	if !a.IsValid() || a.Zone() != "" || !a.IsGlobalUnicast() {
 		return false

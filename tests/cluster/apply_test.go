@@ -18,6 +18,7 @@ import (
 	"mailquorum/internal/secret"
 	"mailquorum/setup"
 	"mailquorum/tests/fake/mailsim"
+	"mailquorum/tests/fake/pagersim"
 )
 
 // rewrite changes the laptop's file.
@@ -251,6 +252,52 @@ func TestHostsThatCannotRunAVersionKeepTheirVotes(t *testing.T) {
 		b.within(2*time.Minute, "ap-south finds its port free", b.allRun(result.Version))
 		b.awaitResolve()
 		b.oneOfEach(b.Pager)
+	})
+}
+
+// The version moves the host's own key to another pager, and cannot start there, because a port is taken. Root has allowed
+// the move, and has put the other pager's key into the file. The old pager must never get that one.
+func TestAVersionThatMovesASecretAndCannotStartLeavesTheOldOne(t *testing.T) {
+	const oldKey, newKey = "old00000old00000old00000old00000", "new00000new00000new00000new00000"
+	inBubble(t, smallFile, func(b *bubble) {
+		giveKey := func(h *Host, key string) {
+			b.must(os.MkdirAll(h.ConfigPath(), 0o700))
+			b.must(h.WriteSecret(setup.HostSecretsDir, "on-call", secret.New(key)))
+		}
+		for _, h := range b.Hosts {
+			giveKey(h, oldKey)
+		}
+		b.rewrite(func(file string) string { return file + "host_secrets: [on-call]\n" })
+		old := b.apply().Version
+
+		for _, h := range b.Hosts {
+			squatter, err := h.Network().Listen(":9999")
+			b.must(err)
+			defer squatter.Close()
+			giveKey(h, newKey)
+			b.must(os.Remove(h.StatePath("bound/on-call")))
+		}
+		b.rewrite(func(file string) string { return file + `http: {listen: "127.0.0.1:9999"}` })
+		b.edit("on-call.pager.test", "other-team.pager.test")
+		b.applyPartly()
+
+		// After a restart, the old key is gone. That host does all else.
+		b.restart("ap-south")
+		time.Sleep(time.Minute)
+		for region := range b.Hosts {
+			if !b.hasMetric(region, "mailquorum_config_version", old) {
+				b.Errorf("%s does not run version %d", region, old)
+			}
+		}
+
+		b.kill("us-east")
+		b.Pager.Accept(oldKey)
+		b.closeSMTP()
+		b.awaitAlert(b.Pager, 1)
+		time.Sleep(time.Minute)
+		if calls := b.Pager.RecordedCalls(); slices.ContainsFunc(calls, func(c pagersim.Call) bool { return !c.Accepted }) {
+			b.Errorf("the old pager has got another key: %+v", calls)
+		}
 	})
 }
 

@@ -221,9 +221,9 @@ var otherBugs = []bug{
 		run:      "^TestARunningCoordinatorTellsAndRemindsANewDestination$",
 	},
 	{
-		name:     "wiring: no reminders are sent",
+		name:     "wiring: no alert is refreshed",
 		file:     "coordinator/coordinator.go",
-		old:      `c.notifier.sendReminders)`,
+		old:      `c.notifier.refreshAlerts)`,
 		new:      `func(context.Context){})`,
 		packages: "./coordinator",
 		run:      "^TestARunningCoordinatorTellsAndRemindsANewDestination$",

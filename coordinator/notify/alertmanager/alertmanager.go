@@ -57,7 +57,7 @@ func (d *Destination) Deduplicates() bool { return true }
 // Forgets returns true: Alertmanager keeps alerts in memory only.
 func (d *Destination) Forgets() bool { return true }
 
-// alertLifetime is how long an alert fires after its last reminder. Alertmanager's default
+// alertLifetime is how long an alert fires after it was last sent. Alertmanager's default
 // of 5 minutes would end it while no coordinator can decide. The default repeat_interval is
 // also 4 hours, so a member that missed the resolve notifies at most once more.
 const alertLifetime = 4 * time.Hour

@@ -37,6 +37,10 @@ type Config struct {
 	Token     secret.Secret  // sent as "Authorization: Bearer TOKEN" (RFC 6750), in place of those; optional
 	Allow     []netip.Prefix // private addresses that are allowed
 
+	// RefusesWith503 says that the service has not accepted a request if it answers 503. After any other status from 500
+	// on, only the answer may have failed.
+	RefusesWith503 bool
+
 	Dialer outbound.Dialer // New sets its Guard
 }
 
@@ -46,6 +50,8 @@ type Client struct {
 	authorization secret.Secret // the header's value; may be empty
 	http          *http.Client
 	redacted      []secret.Secret // removed from errors
+
+	refusesWith503 bool
 }
 
 // New returns a client, or an error if the URL is invalid. The URL must use https, or http
@@ -69,7 +75,7 @@ func New(cfg Config) (*Client, error) {
 	basic := base64.StdEncoding.EncodeToString([]byte(login))
 
 	cfg.Dialer.Guard = &outbound.Guard{Allow: cfg.Allow, Public: u.Scheme == "https"} // clear text must stay within Allow
-	c := &Client{url: cfg.URL, http: cfg.Dialer.Client()}
+	c := &Client{url: cfg.URL, http: cfg.Dialer.Client(), refusesWith503: cfg.RefusesWith503}
 	for _, part := range []string{
 		cfg.URL.RevealValue(), cfg.Token.RevealValue(),
 		u.RequestURI(), u.Path, u.RawQuery,
@@ -139,7 +145,8 @@ func (c *Client) Post(ctx context.Context, header http.Header, body []byte) ([]b
 
 	e := &notify.Error{RetryAfter: parseRetryAfter(resp.Header.Get("Retry-After"))}
 	switch {
-	case resp.StatusCode == http.StatusTooManyRequests:
+	case resp.StatusCode == http.StatusTooManyRequests,
+		resp.StatusCode == http.StatusServiceUnavailable && c.refusesWith503:
 		e.Rejected = true
 	case resp.StatusCode == http.StatusRequestTimeout, resp.StatusCode >= 500: // perhaps only the answer failed
 	case resp.StatusCode/100 == 4:

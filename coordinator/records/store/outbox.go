@@ -39,6 +39,18 @@ type JobID struct {
 	Round    int         `json:"Round"`    // 0, or the number of a resolve's repetition
 }
 
+// ReminderRevision is the revision in a ReminderID.
+const ReminderRevision = "reminder"
+
+// ReminderID returns the ID in the receipts of an alert's reminders. It is the same for all of them, so each receipt
+// replaces the last. It has the form of a repeated trigger, which hosts of 0.6.0 pass on and keep out of the timeline.
+func ReminderID(alert api.AlertID) JobID {
+	return JobID{Alert: alert, Action: Trigger, Revision: ReminderRevision, Round: 1}
+}
+
+// IsReminder reports whether the ID is a ReminderID.
+func (a JobID) IsReminder() bool { return a == ReminderID(a.Alert) }
+
 func (a JobID) compare(b JobID) int {
 	return cmp.Or(a.Alert.Compare(b.Alert), cmp.Compare(a.Action, b.Action),
 		cmp.Compare(a.Revision, b.Revision), cmp.Compare(a.Round, b.Round))

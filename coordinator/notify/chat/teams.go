@@ -1,52 +1,18 @@
-// Package teams posts notifications to Microsoft Teams as Adaptive Cards, through a workflow with
-// the trigger "When a Teams webhook request is received"
-// (https://learn.microsoft.com/en-us/connectors/teams/#microsoft-teams-webhook).
-package teams
+package chat
 
 import (
-	"cmp"
-	"context"
 	"fmt"
 
 	"mailquorum/coordinator/notify"
-	"mailquorum/coordinator/notify/post"
 	"mailquorum/coordinator/records/store"
 )
 
-// Config is a workflow.
-type Config struct {
-	Name string // default: teams
-	Post post.Config
-}
-
-// Destination is a notify.Destination. Teams does not deduplicate: if its answer is lost, people
-// may see the card twice.
-type Destination struct {
-	name string
-	post *post.Client
-}
-
-// New returns a destination, or an error if the configuration is invalid.
-func New(cfg Config) (*Destination, error) {
-	c, err := post.New(cfg.Post)
-	if err != nil {
-		return nil, fmt.Errorf("teams: %w", err)
-	}
-	return &Destination{cmp.Or(cfg.Name, "teams"), c}, nil
-}
-
-// Name returns the configured name.
-func (d *Destination) Name() string { return d.name }
-
-// IsInbox implements notify.Inbox.
-func (d *Destination) IsInbox() bool { return true }
-
-// Send posts the event. Any 2xx answer accepts it, although the workflow may still fail later.
-func (d *Destination) Send(ctx context.Context, e notify.Event) error {
-	_, err := d.post.PostJSON(ctx, object{"type": "message", "attachments": []object{
+// Teams is the Format of a workflow in Microsoft Teams with the trigger "When a Teams webhook request is received". The
+// message is an Adaptive Card (https://learn.microsoft.com/en-us/connectors/teams/#microsoft-teams-webhook).
+func Teams(e notify.Event) any {
+	return object{"type": "message", "attachments": []object{
 		{"contentType": "application/vnd.microsoft.card.adaptive", "contentUrl": nil, "content": buildCard(e)},
-	}})
-	return err
+	}}
 }
 
 type object = map[string]any

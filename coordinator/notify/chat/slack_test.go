@@ -1,4 +1,4 @@
-package slack
+package chat
 
 import (
 	"encoding/json"
@@ -17,10 +17,10 @@ import (
 )
 
 func TestMessageIsReadable(t *testing.T) {
-	var got []message
+	var got []slackMessage
 	srv := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		body, _ := io.ReadAll(r.Body)
-		var m message
+		var m slackMessage
 		if err := json.Unmarshal(body, &m); err != nil {
 			t.Errorf("the request's body is %q, want a message in JSON: %v", body, err)
 		}
@@ -29,7 +29,8 @@ func TestMessageIsReadable(t *testing.T) {
 	}))
 	defer srv.Close()
 	d, err := New(Config{
-		Post: post.Config{URL: secret.New(srv.URL), Allow: []netip.Prefix{netip.MustParsePrefix("127.0.0.0/8")}},
+		Format: Slack,
+		Post:   post.Config{URL: secret.New(srv.URL), Allow: []netip.Prefix{netip.MustParsePrefix("127.0.0.0/8")}},
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -59,7 +60,7 @@ func TestMessageIsReadable(t *testing.T) {
 		t.Errorf("footer of the resolve = %q, want resolved", footer)
 	}
 	text := got[0].Attachments[0].Text
-	for _, want := range []string{"The server replies &lt;@U1&gt;.\nCall it.", "<https://s.example/1?a=b%7Cc|incident>"} {
+	for _, want := range []string{"The server replies &lt;[@]U1&gt;.\nCall it.", "<https://s.example/1?a=b%7Cc|incident>"} {
 		if !strings.Contains(text, want) {
 			t.Errorf("attachment of the trigger = %q, want %q in it", text, want)
 		}
@@ -67,15 +68,15 @@ func TestMessageIsReadable(t *testing.T) {
 }
 
 func TestLongMessagesAreCut(t *testing.T) {
-	m := buildMessage(notify.Event{Summary: strings.Repeat("ü", 5000), Severity: notify.Info,
+	m := Slack(notify.Event{Summary: strings.Repeat("ü", 5000), Severity: notify.Info,
 		Body:  []string{strings.Repeat("é<", 5000)},
-		Links: []notify.Link{{Href: strings.Repeat("x", 900), Text: "Trace"}}})
+		Links: []notify.Link{{Href: strings.Repeat("x", 900), Text: "Trace"}}}).(slackMessage)
 	if len(m.Text) > 700 {
 		t.Errorf("the text of a long event has %d bytes, want at most 700", len(m.Text))
 	}
 	a := m.Attachments[0]
-	if len(a.Text) > maxText {
-		t.Errorf("the attachment of a long event has %d bytes, want at most %d", len(a.Text), maxText)
+	if len(a.Text) > maxSlackText {
+		t.Errorf("the attachment of a long event has %d bytes, want at most %d", len(a.Text), maxSlackText)
 	}
 	if !strings.Contains(a.Text, "|Trace>") {
 		t.Errorf("attachment of a long event = %q, want the link Trace in it", a.Text)

@@ -1,4 +1,4 @@
-package teams
+package chat
 
 import (
 	"encoding/json"

@@ -1,0 +1,85 @@
+// Package chat posts notifications to a chat room through its incoming webhook. Each service's format has a file of
+// its own, and defang.go keeps a mail server's words from becoming links or mentions in any of them.
+package chat
+
+import (
+	"context"
+	"fmt"
+	"strings"
+
+	"mailquorum/coordinator/notify"
+	"mailquorum/coordinator/notify/post"
+)
+
+// Format returns the body of the request for an event, which is sent as JSON. The formats are Slack, Teams and
+// GoogleChat.
+type Format func(notify.Event) any
+
+// Config is a chat room. Only OwnText is optional.
+type Config struct {
+	Name   string
+	Format Format
+	Post   post.Config
+
+	// OwnText is text that the administrator has written, such as the configuration file. The host names and URLs in it
+	// appear in messages as they are. All others are defanged, as in "mx[.]example[.]com".
+	OwnText string
+}
+
+// Room is a notify.Destination. A chat room does not deduplicate: if its answer is lost, people may see the message
+// twice.
+type Room struct {
+	name     string
+	format   Format
+	post     *post.Client
+	ownNames names
+}
+
+// New returns a room, or an error if its URL is invalid.
+func New(cfg Config) (*Room, error) {
+	cfg.Post.RefusesWith503 = true
+	c, err := post.New(cfg.Post)
+	if err != nil {
+		return nil, fmt.Errorf("chat room: %w", err)
+	}
+	return &Room{cfg.Name, cfg.Format, c, findNames(cfg.OwnText)}, nil
+}
+
+// Name returns the configured name.
+func (r *Room) Name() string { return r.name }
+
+// IsInbox implements notify.Inbox.
+func (r *Room) IsInbox() bool { return true }
+
+// IsChatRoom implements notify.ChatRoom.
+func (r *Room) IsChatRoom() bool { return true }
+
+// Send posts the event. Any 2xx answer accepts it, although a workflow of Teams may still fail later.
+func (r *Room) Send(ctx context.Context, e notify.Event) error {
+	_, err := r.post.PostJSON(ctx, r.format(r.ownNames.defangEvent(e)))
+	return err
+}
+
+// The limits of a message's heading and summary, in bytes.
+const (
+	maxHeading = 200
+	maxSummary = 400
+)
+
+// formatLinks returns the links in the markup that Slack and Google Chat share, one on each line.
+func formatLinks(links []notify.Link, escape func(string) string) string {
+	var lines []string
+	for _, l := range links {
+		href := strings.NewReplacer("|", "%7C", "<", "%3C", ">", "%3E").Replace(l.Href)
+		lines = append(lines, fmt.Sprintf("<%s|%s>", escape(href), escape(l.Text)))
+	}
+	return strings.Join(lines, "\n")
+}
+
+// cut shortens a text to at most n bytes.
+func cut(s string, n int) string {
+	if len(s) <= n {
+		return s
+	}
+	return strings.ToValidUTF8(s[:n-3], "") + "…"
+}

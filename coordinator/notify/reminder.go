@@ -1,0 +1,113 @@
+package notify
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"mailquorum/coordinator/records/store"
+	"mailquorum/internal/api"
+)
+
+// This file reminds chat rooms of an alert. A reminder is worth nothing once it is late, so it has no place in the
+// outbox. All coordinators count the reminders from the receipt of the alert, and so agree on when each is due. Each
+// minute belongs to one of them, which sends a reminder that is due unless it has a receipt for it. An attempt ends
+// well within that minute, so no intent is needed.
+
+// reminderGrace is how late a reminder may be, so that the next coordinators can stand in for one that fails.
+const reminderGrace = 10 * time.Minute
+
+// Audience is a chat room that has accepted an alert.
+type Audience struct {
+	Room     Destination
+	Alert    api.AlertID
+	Since    time.Time // when the room accepted the alert
+	Raised   time.Time // when the first destination did
+	Services []string  // whose alerts the room gets
+}
+
+// ListAudiences returns the chat rooms that have accepted one of an incident's alerts, each with the last of those.
+// services are the ones that the incident may concern.
+func (p *Pipeline) ListAudiences(alerts []api.AlertID, services []string) (out []Audience) {
+	for _, room := range p.destinations {
+		if !isChatRoom(room) {
+			continue
+		}
+
+		for _, alert := range slices.Backward(alerts) {
+			receipts := p.cfg.Store.ListReceipts(alert)
+			if since := firstAccepted(receipts, room); !since.IsZero() {
+				out = append(out, Audience{room, alert, since, firstAccepted(receipts, nil), p.selectAlerted(room, services)})
+				break
+			}
+		}
+	}
+	return out
+}
+
+// firstAccepted returns when a destination first accepted an alert, or zero. A nil destination selects all.
+func firstAccepted(receipts []store.Receipt, to Destination) (first time.Time) {
+	for _, r := range receipts {
+		isAlert := r.Action == store.Trigger && !r.IsOfTicket() && !r.IsReminder()
+		isSelected := to == nil || r.Destination == to.Name()
+		if isAlert && isSelected && r.State == store.Sent && (first.IsZero() || r.At.Before(first)) {
+			first = r.At
+		}
+	}
+	return first
+}
+
+// selectAlerted returns those of the services whose outages a destination gets as alerts, if only as a stand-in.
+func (p *Pipeline) selectAlerted(to Destination, services []string) []string {
+	return slices.DeleteFunc(slices.Clone(services), func(service string) bool {
+		outage := Event{Class: string(api.LevelOutage), Services: []string{service}}
+		return !slices.ContainsFunc(p.cfg.Routes, func(r Route) bool {
+			return hasDestination(ListDestinations([]Route{r}), to.Name()) && r.getsAlert(outage)
+		})
+	})
+}
+
+// DueReminder returns when a reminder became due that this coordinator should send now, given the time between two
+// reminders. It returns false if there is none. Call it at the start of each period of MinuteTurns, by the clock.
+func (p *Pipeline) DueReminder(now time.Time, a Audience, repeat time.Duration) (due time.Time, ok bool) {
+	// After a start, the others' receipts come after two lookups, which may both be slow.
+	isSettled := now.Sub(p.started) >= 2*p.timing.Settle || len(p.coordinators) == 1
+	minute := MinuteTurns * p.timing.Rank
+	turn := now.Add(minute/2).UnixNano() / int64(minute)
+	isMyMinute := p.coordinators[turn%int64(len(p.coordinators))] == p.cfg.Self
+	if !isSettled || !isMyMinute || now.Sub(a.Since) < repeat {
+		return time.Time{}, false
+	}
+
+	due = a.Since.Add(now.Sub(a.Since).Truncate(repeat))
+	isLate := now.Sub(due) >= min(repeat/2, p.timing.Scale(reminderGrace))
+
+	// The nearest reminder counts, since a coordinator that lacks the alert's first receipt counts from its repetition.
+	isSent := slices.ContainsFunc(p.cfg.Store.ListReceipts(a.Alert), func(r store.Receipt) bool {
+		return r.IsReminder() && r.Destination == a.Room.Name() && r.At.Sub(due).Abs() < repeat/2
+	})
+	return due, !isLate && !isSent
+}
+
+// Remind sends a reminder, and blocks for up to AttemptLasts. It publishes a receipt unless the room has certainly not
+// accepted the reminder, because a missed one does less harm than a second copy.
+func (p *Pipeline) Remind(ctx context.Context, a Audience, e Event) {
+	ctx, done := p.outliveShutdown(ctx)
+	defer done()
+
+	id := store.ReminderID(a.Alert)
+	err := p.sendOnce(ctx, a.Room, e)
+	if err == nil || !err.Rejected {
+		receipt := p.ledger.nextIntent(id, a.Room)
+		receipt.State = store.Sent
+		p.publishReceipt(receipt)
+	}
+
+	p.cfg.Observe(a.Room.Name(), store.ReminderRevision, describeResult(err))
+	log := p.cfg.Log.With("key", a.Alert.Key(), "destination", a.Room.Name())
+	if err != nil {
+		log.Warn("reminder not sent", "result", describeResult(err), "err", err)
+		return
+	}
+	log.Info("reminder sent")
+}

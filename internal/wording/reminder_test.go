@@ -1,0 +1,36 @@
+package wording
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"mailquorum/internal/api"
+)
+
+func TestReminder(t *testing.T) {
+	now := time.Date(2026, 3, 2, 11, 4, 30, 0, time.UTC)
+	alert := Notification{Title: "Outage: example.com, inbound", Summary: "example.com: inbound mail is stuck.", Details: []string{"Long."}}
+	for want, tally := range map[string]api.Tally{
+		"": {},
+		"Of 60 test messages since then, 57 have not arrived and 1 was refused. ": {
+			Mail: api.Mail{Sent: 60, OnTime: 2, Missing: 55, Awaited: 2, Failed: 1},
+		},
+		"Of 9 test messages since then, 9 were refused. The count lacks the newest from ap-south. ": {
+			Mail: api.Mail{Sent: 9, Failed: 9}, Uncounted: []string{"ap-south"},
+		},
+		"Of 1 test message since then, 1 has not arrived. Some may have arrived unseen, since the mailbox cannot be read. ": {
+			Mail: api.Mail{Sent: 1, Awaited: 1}, Spans: []api.Span{{IsUnreadable: true}},
+		},
+	} {
+		in := api.Incident{Subject: "delivery/mimecast", Onset: now.Add(-2*time.Hour - 270*time.Second), Tally: tally}
+		want = strings.Join([]string{
+			"Reminder: example.com, inbound",
+			"example.com: inbound mail is stuck.",
+			"The trouble began 2 hours 4 minutes ago. " + want + "A silence pauses these reminders.",
+		}, "\n")
+		if got := Reminder(alert, in, now).String(); got != want {
+			t.Errorf("got:\n%s\nwant:\n%s", got, want)
+		}
+	}
+}
