@@ -130,7 +130,7 @@ func testEvent(h setup.LocalHost, n *config.Node) notify.Event {
 // mailSubmitter returns a function that sends mail through the accounts whose secrets are at hand.
 func mailSubmitter(cmd *cobra.Command, h setup.LocalHost, n *config.Node) mail.SubmitFunc {
 	prober := newProber(cmd, &h.Host)
-	isAtHand := func(r config.NodeRoute) bool { return findMissingAccount(n, r) == "" }
+	isAtHand := func(r config.NodeRoute) bool { return n.FindMissingAccount(r) == "" }
 
 	return func(ctx context.Context, to string, compose func(from string) []byte) error {
 		routes, _, err := prober.Build(n, isAtHand)

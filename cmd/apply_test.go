@@ -40,7 +40,7 @@ func applyAlone(h *host, _ *cluster.Internet) {
 	h.want(exitOK, "apply", "Nothing to do: version 1")
 	h.addToFile("interval: 30s\n")
 	h.want(exitUnreachable, "apply", "+interval: 30s", "Start it: mailquorum run")
-	h.start()
+	stop := h.start()
 	h.await("config check", "\n- this host is still starting")
 	h.await("config check", "nothing is wrong")
 	h.want(exitOK, "transcript", cluster.Internal)
@@ -88,6 +88,8 @@ func applyAlone(h *host, _ *cluster.Internet) {
 	h.addToFile("regions: {eu: {address: " + h.address + "}}\n")
 	h.want(exitFailure, "apply", "mailquorum region add")
 	h.want(exitFailure, "config check", "this host has not joined them")
+	h.want(exitFailure, "run", "already running")
+	stop()
 	h.want(exitConfig, "run", "never runs it alone")
 }
 

@@ -179,7 +179,7 @@ func (c checkRun) validateRoutes(ctx context.Context) error {
 		}
 	}
 
-	canBeTried := func(r config.NodeRoute) bool { return c.isSelected(r) && findMissingAccount(c.node, r) == "" }
+	canBeTried := func(r config.NodeRoute) bool { return c.isSelected(r) && c.node.FindMissingAccount(r) == "" }
 	if !slices.ContainsFunc(c.node.Routes, canBeTried) {
 		return errors.New("no route can be tested, because this machine does not have the secrets: " +
 			"run this on a host that sends test messages, once `mailquorum apply` has admitted it")
@@ -200,23 +200,13 @@ func (c checkRun) isSelected(r config.NodeRoute) bool {
 	return len(c.routes) == 0 && !r.Variant.IsContent || slices.Contains(c.routes, r.Name)
 }
 
-// findMissingAccount returns an account of a route whose secret is only on another host, or "".
-func findMissingAccount(n *config.Node, r config.NodeRoute) string {
-	for _, name := range append([]string{r.From, r.To}, r.Bounces...) {
-		if n.Accounts[name].IsElsewhere {
-			return name
-		}
-	}
-	return ""
-}
-
 // isWanted reports whether to try a route. It says so if it must skip one.
 func (c checkRun) isWanted(cmd *cobra.Command, r config.NodeRoute) bool {
 	if !c.isSelected(r) {
 		return false
 	}
 
-	missing := findMissingAccount(c.node, r)
+	missing := c.node.FindMissingAccount(r)
 	if missing != "" {
 		cmd.PrintErrf("%s was skipped, because this machine does not have the secret of %s\n", r.Name, missing)
 	}

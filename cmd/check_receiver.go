@@ -79,7 +79,7 @@ func (c checkRun) planReception(ctx context.Context) (r reception) {
 // validateReception fails if all the selected routes end at a host that cannot receive them for us.
 func (c checkRun) validateReception(ctx context.Context) error {
 	endsElsewhere := func(r config.NodeRoute) bool {
-		return c.isSelected(r) && findMissingAccount(c.node, r) == "" && !endsAtHost(c.node, r)
+		return c.isSelected(r) && c.node.FindMissingAccount(r) == "" && !endsAtHost(c.node, r)
 	}
 	if slices.ContainsFunc(c.node.Routes, endsElsewhere) {
 		return nil

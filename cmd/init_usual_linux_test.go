@@ -142,7 +142,7 @@ func (t *terminal) countRows() (rows int) {
 }
 
 // Any further question would get no answer, so the command would not end.
-func TestTheUsualPathHasTenQuestionsAndTwoScreens(t *testing.T) {
+func TestTheUsualPathHasTwelveQuestionsAndTwoScreens(t *testing.T) {
 	type answer struct{ question, text string }
 	rest := []answer{
 		{"Relay or outside mailbox", "ses:eu-west-1"},
@@ -150,8 +150,10 @@ func TestTheUsualPathHasTenQuestionsAndTwoScreens(t *testing.T) {
 		{"Password at the relay", cluster.Password},
 		{"Sender address", "canary@example.net"},
 		{"Public name of this host", machine},
+		{"Webhook URL of a chat room", ""},
 		{"PagerDuty integration key", testPagerKey},
 		{"Mail address for tickets", "ops@example.net"},
+		{"User name for the status page", ""},
 	}
 
 	for name, c := range map[string]struct {
@@ -193,7 +195,7 @@ func TestTheUsualPathHasTenQuestionsAndTwoScreens(t *testing.T) {
 			person.expect("Start the monitor")
 			h.must(<-person.done)
 
-			if rows := person.countRows(); len(answers) > 10 || rows > 48 {
+			if rows := person.countRows(); len(answers) > 12 || rows > 50 {
 				t.Errorf("%d questions on %d rows", len(answers), rows)
 			}
 			t.Log(len(answers), "questions,", person.countRows(), "rows")
@@ -236,8 +238,10 @@ func TestAFailedStepCanBeCorrectedSkippedOrKept(t *testing.T) {
 			person.answer("What now (retry, skip)", "r")
 			person.answer("Public name of this host", "mon1.example.net")
 			person.answer("What now (retry, keep, skip)", choice)
+			person.answer("Webhook URL of a chat room", "")
 			person.answer("PagerDuty integration key", "")
 			person.answer("Mail address for tickets", "")
+			person.answer("User name for the status page", "")
 			h.must(<-person.done)
 
 			file := h.read(h.file)
@@ -257,7 +261,9 @@ func TestASkippedAccountLeavesNoSecret(t *testing.T) {
 	person.answer("Its SMTP server", "mail.outside-1.test")
 	person.answer("Password of canary@outside-1.test", "a typo")
 	person.answer("What now", "skip")
+	person.answer("Webhook URL of a chat room", "")
 	person.answer("PagerDuty integration key", "")
+	person.answer("User name for the status page", "")
 	person.expect("Inbound mail to")
 	h.must(<-person.done)
 

@@ -110,6 +110,7 @@ func TestInitAsksAgainAfterATypo(t *testing.T) {
 	person.answer("Public name of this host", "https://mon1.example.net")
 	person.expect("without https://")
 	person.answer("Public name of this host", "")
+	person.answer("Webhook URL of a chat room", "")
 	person.answer("PagerDuty integration key", testPagerKey[1:])
 	person.expect("32 characters, not 31")
 	person.answer("PagerDuty integration key", testPagerKey)
@@ -117,6 +118,7 @@ func TestInitAsksAgainAfterATypo(t *testing.T) {
 	person.expect("expected one mail address")
 	person.answer("Mail address for tickets", "ops@Provider.test")
 	person.expect("prefer one at another provider")
+	person.answer("User name for the status page", "")
 	h.must(<-person.done)
 
 	if strings.Contains(person.screen.String(), "lanted") {
@@ -160,10 +162,12 @@ func TestInitGoesBackToAnEarlierAnswer(t *testing.T) {
 	person.answer("Public name of this host", "mon1")
 	person.expect("a host name with its domain")
 	person.answer("Public name of this host", "none")
+	person.answer("Webhook URL of a chat room", "")
 	person.answer("PagerDuty integration key", testPagerKey)
 	person.answer("Mail address for tickets", "back")
 	person.answer("PagerDuty integration key", "")
 	person.answer("Mail address for tickets", "")
+	person.answer("User name for the status page", "")
 	h.must(<-person.done)
 
 	file := h.read(h.file)
@@ -186,6 +190,7 @@ func TestInitWritesNothingAfterCtrlC(t *testing.T) {
 	person := h.runAtTerminal("init --no-controls --no-check --password env:PASSWORD --listen " + h.listen + h.accountFlags("smtps", "imaps"))
 	person.answer("Relay or outside mailbox", "")
 	person.answer("Public name of this host", "")
+	person.answer("Webhook URL of a chat room", "")
 	person.answer("PagerDuty integration key", "")
 	person.answer("Mail address for tickets", "\x03")
 
@@ -212,7 +217,9 @@ func TestInitTakesACertificateAtTheRetry(t *testing.T) {
 
 	person.answer("Relay or outside mailbox", "")
 	person.answer("Public name of this host", "")
+	person.answer("Webhook URL of a chat room", "")
 	person.answer("Mail address for tickets", "")
+	person.answer("User name for the status page", "")
 	h.must(<-person.done)
 	h.want(exitOK, "check", "delivered")
 }

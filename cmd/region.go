@@ -95,6 +95,10 @@ func (o *regionAddFlags) run(cmd *cobra.Command, names []string) error {
 	}{result, written})
 	return writeOutput(cmd.OutOrStdout(), o.output, raw, func(w io.Writer) {
 		o.writeAdvice(w, h, written, d.File.Location)
+		if len(written) > 0 && d.File.HTTP.LoginListen != "" {
+			fmt.Fprintf(w, "\nA new host has no login for its status page until you put a %s there, and reload it.\n",
+				setup.LoginFile)
+		}
 	})
 }
 

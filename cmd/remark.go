@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"io"
+	"maps"
 	"os"
 	osuser "os/user"
 	"slices"
@@ -165,6 +167,10 @@ begins. The limit is 7 days. The name of a gateway or mailbox provider stands fo
 mail that passes through it. ` + effect,
 		Args: args(cobra.MinimumNArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
+			if until+length == "" {
+				return usageErrorf("say how long it lasts, as in `mailquorum %s %s --for 2h`, "+
+					"or when it ends, as in `--until 18:00`", kind, strings.Join(args, " "))
+			}
 			if _, _, err := api.ParseSpan(from, until, length, time.Time{}); err != nil { // checks only the syntax
 				return usageErrorf("--from, --until and --for: %v", err)
 			}
@@ -198,7 +204,7 @@ mail that passes through it. ` + effect,
 
 	s.addFlags(cmd)
 	cmd.Flags().StringVar(&from, "from", "",
-		`when it begins, as 22:00 (the next) or "2026-11-20 22:00", in the monitor's zone; default: now`)
+		`when it begins, as 22:00 or "Sat 22:00" (the next one), or "2026-11-20 22:00", in the monitor's zone; default: now`)
 	cmd.Flags().StringVar(&until, "until", "", "when it ends; 02:00 means the first after its start")
 	cmd.Flags().StringVar(&length, "for", "", "how long it lasts, as 90m, 4h or 2d, instead of --until")
 	return cmd
@@ -207,17 +213,76 @@ mail that passes through it. ` + effect,
 func newResume() *cobra.Command {
 	var s remarkClient
 	cmd := &cobra.Command{
-		Use:   "resume ID",
+		Use:   "resume DOMAIN|ID",
 		Short: "End a silence or maintenance early",
 		Long: `Ends a silence or maintenance. If mail is still failing, its alert is then sent immediately.
-mailquorum status lists the IDs.`,
+
+With the name of a domain, a service or a gateway, or with all, it ends the one that is in
+force for that. If there are several, or if it covers other mail too, it only lists them,
+and you choose one by its ID. mailquorum status lists the IDs too.`,
 		Args: args(cobra.ExactArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			r := api.Remark{Kind: api.End, Of: args[0]}
+			var status api.Status
+			if _, err := s.get(cmd.Context(), "api/v1/status", &status); err != nil {
+				return err
+			}
+
+			id, err := findSilence(cmd.OutOrStdout(), status, args[0])
+			if err != nil {
+				return err
+			}
+			r := api.Remark{Kind: api.End, Of: id}
 			return s.sendRemark(cmd, r, describeEnd)
 		},
 	}
 
 	s.addFlags(cmd)
 	return cmd
+}
+
+// findSilence returns the ID of the silence or maintenance that a person means by a name, which may be that ID. If that
+// is not clear, it lists the candidates and returns an error.
+func findSilence(w io.Writer, status api.Status, name string) (id string, err error) {
+	isMeant := map[string]bool{}
+	for _, s := range status.Services {
+		isOfDomain := s.Path != nil && strings.EqualFold(s.Path.Domain, name)
+		if isOfDomain || s.Name == name || strings.EqualFold(s.Provider, name) || name == "all" {
+			isMeant[s.Name] = true
+		}
+	}
+	if len(isMeant) == 0 {
+		return name, nil
+	}
+
+	var candidates, active []api.Remark
+	for _, r := range status.Silences {
+		if slices.ContainsFunc(slices.Collect(maps.Keys(isMeant)), r.Covers) {
+			candidates = append(candidates, r)
+			if r.IsActive(status.Now) {
+				active = append(active, r)
+			}
+		}
+	}
+
+	coversMore := func(s api.Service) bool { return active[0].Covers(s.Name) && !isMeant[s.Name] }
+	var why string
+	switch {
+	case len(candidates) == 0:
+		return "", fmt.Errorf("%s has no silence and no maintenance, so its alerts are on", name)
+	case len(active) == 0:
+		why = "no silence or maintenance of " + name + " has begun yet"
+	case len(active) > 1:
+		why = name + " has several silences or maintenance windows"
+	case slices.ContainsFunc(status.Services, coversMore):
+		why = "the " + active[0].Kind + " of " + name + " covers other mail too"
+	default:
+		return active[0].ID, nil
+	}
+
+	status.Silences = candidates
+	status.Now = status.Now.In(api.LoadZone(status.Zone))
+	var list strings.Builder
+	writeSilences(&list, status.Domains(), status)
+	fmt.Fprintln(w, replaceUnprintable(strings.TrimSpace(list.String()))+"\n")
+	return "", fmt.Errorf("nothing was ended, because %s. Choose by the ID", why)
 }

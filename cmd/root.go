@@ -140,7 +140,7 @@ an alert. A real outage sends one alert, with the evidence attached.
 		newInit(),
 		newRun(),
 		newApply(),
-		newGroup("domain", "Monitor another domain", newDomainAdd()),
+		newGroup("domain", "Add or remove a domain", newDomainAdd(), newDomainRemove()),
 		newGroup("region", "Invite and list regions", newRegionAdd(), newRegionList()),
 		newJoin(),
 		newLogin())

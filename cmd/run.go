@@ -2,6 +2,8 @@ package cmd
 
 import (
 	"errors"
+	"fmt"
+	"io"
 	"os"
 	"os/signal"
 	"syscall"
@@ -10,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"mailquorum/daemon"
+	"mailquorum/internal/roster"
 	"mailquorum/setup"
 )
 
@@ -40,6 +43,9 @@ lists this host, or another release wrote the state.`,
 			}
 
 			host := setup.NewHost(file)
+			if host.IsRunning() {
+				return describeRunning(file)
+			}
 			if err := host.CheckNotRootInState(); err != nil {
 				return exitError{exitConfig, err}
 			}
@@ -53,6 +59,11 @@ lists this host, or another release wrote the state.`,
 			signal.Notify(hup, syscall.SIGHUP)
 			defer signal.Stop(hup)
 
+			// Otherwise the process would end when the reader of its log does.
+			brokenPipe := make(chan os.Signal, 1)
+			signal.Notify(brokenPipe, syscall.SIGPIPE)
+			defer signal.Stop(brokenPipe)
+
 			err := daemon.Run(cmd.Context(), daemon.Options{
 				Host:    host,
 				Region:  region,
@@ -62,10 +73,7 @@ lists this host, or another release wrote the state.`,
 				Reload:  hup,
 				Notify:  daemon.NotifySystemd(),
 			})
-			if errors.As(err, new(daemon.PermanentError)) {
-				return exitError{exitConfig, err}
-			}
-			return err
+			return reportStop(cmd.ErrOrStderr(), err)
 		},
 	}
 
@@ -75,6 +83,41 @@ lists this host, or another release wrote the state.`,
 	cmd.Flags().StringVar(&region, "region", "",
 		"`NAME` of a standalone host, at its first start; default: the host's name")
 	return cmd
+}
+
+// describeRunning returns the error for a second run on one host.
+func describeRunning(file string) error {
+	page := ""
+	if h, err := setup.OpenLocalHost(file); err == nil {
+		if n, err := runningNode(h); err == nil && n.Region.Jobs.Includes(roster.Coordinator) {
+			page = ", or open " + n.LocalURL
+		}
+	}
+	return fmt.Errorf("the monitor is already running on this host. To see it, run `mailquorum status`%s. "+
+		"After an edit, run `mailquorum apply`", page)
+}
+
+// reportStop prints the error with which the daemon has stopped, if any, and returns its exit code as an error. It does
+// not wait for a log that nobody reads, because the process must end to be restarted.
+func reportStop(log io.Writer, err error) error {
+	if err == nil {
+		return nil
+	}
+
+	written := make(chan struct{})
+	go func() {
+		writeError(log, err)
+		close(written)
+	}()
+	select {
+	case <-written:
+	case <-time.After(daemon.LogPatience):
+	}
+
+	if errors.As(err, new(daemon.PermanentError)) {
+		return exitError{code: exitConfig}
+	}
+	return exitError{code: exitFailure}
 }
 
 // joinForRun joins with the invitation in a file, unless that is "". A host that has joined no longer needs the file.

@@ -26,6 +26,19 @@ func NewFields(pairs ...string) (f Fields) {
 	return f
 }
 
+// NewList returns a field whose value is a list of texts. It returns none for an empty list.
+func NewList(name string, texts []string) Fields {
+	if len(texts) == 0 {
+		return nil
+	}
+
+	var quoted []string
+	for _, text := range texts {
+		quoted = append(quoted, quoteYAML(text))
+	}
+	return Fields{name + ": [" + strings.Join(quoted, ", ") + "]"}
+}
+
 // String returns the mapping on one line.
 func (f Fields) String() string { return "{" + strings.Join(f, ", ") + "}" }
 
@@ -60,45 +73,55 @@ const wrapColumn = 120
 // text, because a YAML encoder would move comments and lose the layout. It fails unless the result means the
 // same as before, with that entry.
 func addEntry(file, section string, e entry) (string, error) {
-	text, hasMark := strings.CutPrefix(file, "\ufeff")
-	mark := ""
-	if hasMark {
-		mark = "\ufeff"
-	}
-	newline := "\n"
-	if strings.Contains(text, "\r\n") {
-		newline = "\r\n"
+	text, restore := normalize(file)
+	var edits []string
+	if root, m := findSection(text, section); m != nil {
+		edits = appendToMapping(text, m, e)
+	} else if root != nil {
+		edits = appendToMapping(text, root, entry{section, Fields{e.flowStyle()}})
 	}
 
-	plain := strings.ReplaceAll(text, "\r\n", "\n")
-	for _, edited := range findEdits(plain, section, e) {
-		if addsOnly(plain, edited, section, e) {
-			return mark + strings.ReplaceAll(edited, "\n", newline), nil
+	for _, edited := range edits {
+		if addsOnly(text, edited, section, e) {
+			return restore(edited), nil
 		}
 	}
 	return "", fmt.Errorf("its layout leaves no clear place for a new entry. Add this under %s yourself: %s",
 		section, e.flowStyle())
 }
 
-// findEdits returns the texts that may have the entry in the right place.
-func findEdits(text, section string, e entry) []string {
+// normalize returns a file without a byte order mark and with the line ends of Unix. restore undoes that.
+func normalize(file string) (text string, restore func(string) string) {
+	text = strings.TrimPrefix(file, "\ufeff")
+	mark := strings.TrimSuffix(file, text)
+	newline := "\n"
+	if strings.Contains(text, "\r\n") {
+		newline = "\r\n"
+	}
+
+	restore = func(edited string) string { return mark + strings.ReplaceAll(edited, "\n", newline) }
+	return strings.ReplaceAll(text, "\r\n", "\n"), restore
+}
+
+// findSection returns the mappings of a whole file and of one of its sections. Either may be nil.
+func findSection(text, name string) (root, section *ast.MappingNode) {
 	tree, err := parser.ParseBytes([]byte(text), 0)
 	if err != nil {
-		return nil
+		return nil, nil
 	}
 
 	i := slices.IndexFunc(tree.Docs, func(doc *ast.DocumentNode) bool { return doc.Body != nil })
 	root, isMapping := tree.Docs[max(i, 0)].Body.(*ast.MappingNode)
 	if !isMapping {
-		return nil
+		return nil, nil
 	}
 
 	for _, pair := range root.Values {
-		if m, isMapping := pair.Value.(*ast.MappingNode); isMapping && pair.Key.GetToken().Value == section {
-			return appendToMapping(text, m, e)
+		if m, isMapping := pair.Value.(*ast.MappingNode); isMapping && pair.Key.GetToken().Value == name {
+			return root, m
 		}
 	}
-	return appendToMapping(text, root, entry{section, Fields{e.flowStyle()}})
+	return root, nil
 }
 
 func appendToMapping(text string, m *ast.MappingNode, e entry) (edits []string) {
@@ -107,32 +130,48 @@ func appendToMapping(text string, m *ast.MappingNode, e entry) (edits []string) 
 		return []string{appendToBlock(lines, m.Values[len(m.Values)-1], e)}
 	}
 
-	// The parser's columns are not reliable, so each brace of that line may be the one.
-	row := m.Start.Position.Line - 1
-	offset := len(strings.Join(lines[:row], ""))
-	for column, c := range lines[row] {
-		if c == '{' {
-			edits = append(edits, appendToFlow(text, offset+column, e))
-		}
+	for _, open := range findBraces(lines, m) {
+		edits = append(edits, appendToFlow(text, open, e))
 	}
 	return edits
 }
 
+// findBraces returns the offsets at which a flow mapping may open. The parser's columns are not reliable, so those are
+// all the braces of its line.
+func findBraces(lines []string, m *ast.MappingNode) (offsets []int) {
+	row := m.Start.Position.Line - 1
+	offset := len(strings.Join(lines[:row], ""))
+	for column, c := range lines[row] {
+		if c == '{' {
+			offsets = append(offsets, offset+column)
+		}
+	}
+	return offsets
+}
+
 func indentOf(line string) string { return line[:len(line)-len(strings.TrimLeft(line, " "))] }
 
-// appendToBlock adds an entry after the last one of a block mapping, and after the comments that belong to that.
-func appendToBlock(lines []string, last *ast.MappingValueNode, e entry) string {
-	end := last.Key.GetToken().Position.Line // the index of the next line
-	indent := indentOf(lines[end-1])
+// findBlockEntry returns the indexes of the first line of a block mapping's entry, and of the line after it and after
+// the comments that belong to it.
+func findBlockEntry(lines []string, pair *ast.MappingValueNode) (start, end int) {
+	end = pair.Key.GetToken().Position.Line
+	start = end - 1
 	for i := end; i < len(lines); i++ {
 		content := strings.TrimSpace(lines[i])
 		closesFlow := strings.HasPrefix(content, "}") || strings.HasPrefix(content, "]")
-		if content != "" && len(indentOf(lines[i])) > len(indent) || closesFlow {
+		if content != "" && len(indentOf(lines[i])) > len(indentOf(lines[start])) || closesFlow {
 			end = i + 1
 		} else if content != "" && !strings.HasPrefix(content, "#") {
 			break
 		}
 	}
+	return start, end
+}
+
+// appendToBlock adds an entry after the last one of a block mapping.
+func appendToBlock(lines []string, last *ast.MappingValueNode, e entry) string {
+	start, end := findBlockEntry(lines, last)
+	indent := indentOf(lines[start])
 
 	added := indent + e.flowStyle()
 	if m, isMapping := last.Value.(*ast.MappingNode); isMapping && !m.IsFlowStyle {

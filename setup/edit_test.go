@@ -61,3 +61,39 @@ func TestAddEntryRefusesToChangeTheMeaning(t *testing.T) {
 		}
 	}
 }
+
+// In each file, « and » enclose what must be deleted.
+func TestRemoveEntryOnlyDeletes(t *testing.T) {
+	const a, b, c = "a.test: {account: a}", "b.test: {account: b, outside: [x, y], title: '}, #'}", "c.test: {account: c}"
+	for name, marked := range map[string]string{
+		"one line each":     "domains:  # ours\n  " + a + "\n  # a note\n«  " + b + "  # its own\n»\n  # the next\n  " + c + "\n",
+		"blocks":            "domains:\n«  \"b.test\":\n    account: b\n\n    outside:\n    - c\n    # bypass: d\n»  " + c + "\n",
+		"the last block":    "domains:\n  " + a + "\n«  b.test:\n    account: b\n»\n# about the name\nname: x\n",
+		"the only one":      "domains:\n«  " + b + "\n»routes: {r: {from: a}}\n",
+		"no final newline":  "domains:\n  " + a + "\n«  " + b + "»",
+		"first in a flow":   "domains: {«" + b + ", »" + c + "}  # a { comment\n",
+		"amid a flow":       "domains: {" + a + ", «" + b + ",\n  »" + c + "}\n",
+		"last in a flow":    "domains: {" + a + "«,\n  " + b + "»}\n",
+		"alone in a flow":   "domains: {«" + b + "»}\n",
+		"after a comment":   "domains: {\n  " + a + "«,»  # it's }\n  «" + b + "»\n}\n",
+		"with a last comma": "domains: {\n  " + a + ",«\n  " + b + ",»\n}\n",
+		"JSON":              `{"accounts": {"b.test": {}}, "domains": {"a.test": {"account":"a"}«, "b.test": {"account":"b"}»}}`,
+		"Windows":           "\ufeffdomains:\r\n  " + a + "\r\n«  " + b + "\r\n»name: x\r\n",
+	} {
+		var want string
+		for i, part := range strings.Split(strings.ReplaceAll(marked, "»", "«"), "«") {
+			if i%2 == 0 {
+				want += part
+			}
+		}
+
+		before := strings.NewReplacer("«", "", "»", "").Replace(marked)
+		if got, err := removeEntry(before, "domains", "b.test"); got != want {
+			t.Errorf("%s: got %v and\n%s\nwant\n%s", name, err, got, want)
+		}
+	}
+
+	if got, err := removeEntry("domains:\n  b.test: &b {account: a}\n  c.test: *b\n", "domains", "b.test"); err == nil {
+		t.Errorf("an entry on which another depends was removed:\n%s", got)
+	}
+}

@@ -1,6 +1,7 @@
 // Package setup turns the configuration file into signed versions, and brings them to the hosts.
 //
 //	sketch.go      a first file, before it is written
+//	edit.go        adds to a file, and keeps its layout; remove.go takes a domain out of it
 //	draft.go       reads the file with its secrets, as each region would
 //	plan.go        derives the next version from the last
 //	apply.go       shows the difference (diff.go), signs, and waits for all hosts
@@ -28,6 +29,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -177,6 +179,19 @@ func (h Host) ReadState() (s State, err error) {
 		}
 	}
 	return s, nil
+}
+
+// IsRunning reports whether a daemon has one of the host's databases open. It is false if that cannot be told.
+func (h Host) IsRunning() bool {
+	locks, _ := filepath.Glob(h.StatePath("*.db.lock"))
+	return slices.ContainsFunc(locks, func(path string) bool {
+		f, err := h.stateDir().open(filepath.Base(path))
+		if err != nil {
+			return false
+		}
+		defer f.Close()
+		return errors.Is(unix.Flock(int(f.Fd()), unix.LOCK_SH|unix.LOCK_NB), unix.EWOULDBLOCK)
+	})
 }
 
 // HasOnlyJoined reports whether the host is in a cluster whose file is elsewhere.

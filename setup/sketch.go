@@ -67,19 +67,12 @@ func (s *Sketch) AddAccountComment(text string) { s.belowAccounts += "  # " + te
 
 // SetDomain sets the sketch's only domain.
 func (s *Sketch) SetDomain(name string, d config.Domain) {
-	fields := NewFields("account", d.Account)
-	addList := func(key string, names []string) {
-		var quoted []string
-		for _, name := range names {
-			quoted = append(quoted, quoteYAML(name))
-		}
-		if len(quoted) > 0 {
-			fields = append(fields, key+": ["+strings.Join(quoted, ", ")+"]")
-		}
-	}
-	addList("mailboxes", d.Mailboxes)
-	addList("outside", d.Outside)
-	s.domain = entry{name, slices.Concat(fields, NewFields("gateway", d.Gateway, "bypass", d.Bypass))}
+	s.domain = entry{name, slices.Concat(
+		NewFields("account", d.Account),
+		NewList("mailboxes", d.Mailboxes),
+		NewList("outside", d.Outside),
+		NewFields("gateway", d.Gateway, "bypass", d.Bypass),
+	)}
 }
 
 // SetReceiver sets the name at which the host of a new file receives mail. It may be "".
@@ -173,7 +166,11 @@ func (s *Sketch) Write() error {
 	if err != nil {
 		return err
 	}
+	return s.writeText(text)
+}
 
+// writeText is Write with that text as the configuration file.
+func (s *Sketch) writeText(text string) error {
 	if s.original != "" {
 		dir, err := os.Open(filepath.Dir(s.Host.File))
 		if err != nil {

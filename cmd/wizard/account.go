@@ -104,8 +104,9 @@ type accountWizard struct {
 
 	asksForCertificate bool // an earlier attempt did not accept the server's
 
+	former *setup.Draft // the file whose servers or application it can use; may be nil
+
 	// These are for the mailbox of a domain at Microsoft 365.
-	former        *setup.Draft                                     // whose application it can use; may be nil
 	showGrant     func(setup.MailboxGrant) (isNew bool, err error) // may be nil
 	waitsForGrant bool                                             // a canary follows
 }
@@ -254,7 +255,7 @@ func (w *accountWizard) askProvider() error {
 	switch {
 	case survey.IsDirect:
 	case survey.Mailbox == "", a.passwordRef() != "": // a guess must not decide where a password goes
-		return w.askProviderOrServer("")
+		return w.askProviderOrServer(w.suggestExistingServer())
 	default:
 		w.cmd.PrintErrf("The DNS suggests that it is at %s. If not, give %s or %s.\n",
 			providers.Title(survey.Mailbox), w.flag("provider"), w.flag("smtp"))
@@ -363,10 +364,15 @@ func (w *accountWizard) askServers() (fields []string, err error) {
 	if err != nil {
 		return nil, err
 	}
-	if a.imap == "" && w.earlier.imap == "" && w.provider.Name == "" {
+
+	suggestion := cmp.Or(w.earlier.imap, w.provider.IMAP)
+	if same := w.findSameServers(); same != nil {
+		suggestion = cmp.Or(w.earlier.imap, strings.TrimSuffix(same.IMAP, ":"+config.IMAPPorts[0]))
+	}
+	if a.imap == "" && suggestion == "" && w.provider.Name == "" {
 		a.imap = w.guessIMAPServer()
 	}
-	imap, err := w.askServer("imap", &a.imap, cmp.Or(w.earlier.imap, w.provider.IMAP))
+	imap, err := w.askServer("imap", &a.imap, suggestion)
 	return slices.Concat(fields, smtp, imap), err
 }
 
@@ -399,7 +405,7 @@ func (w *accountWizard) findServer(protocol, server string) ([]string, error) {
 	if protocol == "imap" {
 		mode = w.flags.imapTLS
 	}
-	fields, err := findServerFields(w.cmd, protocol, server, config.TLSMode(mode))
+	fields, err := findServerFields(w.cmd, protocol, server, cmp.Or(config.TLSMode(mode), w.findExistingTLSMode(server)))
 	if err != nil {
 		return nil, err
 	}

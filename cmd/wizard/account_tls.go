@@ -48,13 +48,17 @@ func (w *accountWizard) checkTLSModes() error {
 // configuration. It asks only after a certificate was not accepted, and otherwise takes the flags.
 func (w *accountWizard) askCertificate() (fields []string, err error) {
 	a := &w.flags
+	if same := w.findSameServers(); same != nil && a.caFile+a.serverName == "" && !w.asksForCertificate {
+		if same.CAFile != "" {
+			w.cmd.PrintErrf("These servers are in the file already, so their certificates are checked with %s.\n", same.CAFile)
+		}
+		return []string{"ca_file", same.CAFile, "server_name", same.ServerName}, nil
+	}
+
 	var certificates []byte
 	q := question{flag: w.flag("ca-file"), text: "PEM file of the server's CA, or of its self-signed certificate"}
 	q.check = func(path string) (err error) {
-		certificates, err = config.ReadFile(path)
-		if err == nil && !x509.NewCertPool().AppendCertsFromPEM(certificates) {
-			return fmt.Errorf("%s holds no certificate: expected a line with BEGIN CERTIFICATE", path)
-		}
+		certificates, err = readCertificates(path)
 		return err
 	}
 	if a.caFile, err = w.askAboutCertificate(q, a.caFile, w.earlier.caFile); err != nil {
@@ -81,6 +85,15 @@ func (w *accountWizard) askCertificate() (fields []string, err error) {
 		w.sketch.AddFile(file, certificates)
 	}
 	return []string{"ca_file", file, "server_name", a.serverName}, nil
+}
+
+// readCertificates returns the content of a PEM file that holds a certificate.
+func readCertificates(path string) ([]byte, error) {
+	content, err := config.ReadFile(path)
+	if err == nil && !x509.NewCertPool().AppendCertsFromPEM(content) {
+		return nil, fmt.Errorf("%s holds no certificate: expected a line with BEGIN CERTIFICATE", path)
+	}
+	return content, err
 }
 
 // askAboutCertificate returns the value of an optional flag, which the user may change after a refused certificate.

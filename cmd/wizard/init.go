@@ -30,6 +30,7 @@ const (
 	insideAccount = "inside"
 	relayName     = "relay"
 	pagerName     = "on-call"
+	roomName      = "room"
 	ticketsName   = "tickets"
 )
 
@@ -39,6 +40,8 @@ type Init struct {
 	name, region, listen, receiver         string
 	pagerKey, pagerURL, ticketsTo, deadMan string
 	outside                                [2]AccountFlags
+	chat                                   chatFlags
+	login                                  loginFlags
 	noControls                             bool
 }
 
@@ -68,6 +71,8 @@ func (o *Init) AddFlags(cmd *cobra.Command) {
 	f.StringVar(&o.pagerURL, "pagerduty-url", "", "`URL` of that API, such as https://events.eu.pagerduty.com")
 	f.StringVar(&o.ticketsTo, "tickets-to", "",
 		"mail `ADDRESS` for tickets, which report problems that can wait until the morning")
+	o.chat.addFlags(f)
+	o.login.addFlags(f)
 	f.StringVar(&o.deadMan, "dead-man", "", "URL of a dead-man switch, as `file:PATH` or env:NAME")
 	f.BoolVar(&o.noControls, "no-controls", false,
 		"do not use the resolvers of Cloudflare, Quad9 and OpenDNS to test this host's own network")
@@ -105,10 +110,13 @@ func (o Init) Run(cmd *Console) error {
 	}
 
 	addPathComments(w)
-	if err := o.askAlerts(cmd, w.sketch, w.name); err != nil {
+	if err := o.askAlerts(w); err != nil {
 		return err
 	}
 	addDeadMan(w.sketch, deadMan)
+	if err := o.askHTTP(w, receiver); err != nil {
+		return err
+	}
 	o.addSettings(w, receiver)
 
 	if err := w.finish(); err != nil || o.dryRun {
@@ -238,6 +246,30 @@ func suggestBypass(w *domainWizard) string {
 	return local + "@" + strings.Replace(cmp.Or(p.Bypass, "direct.DOMAIN"), "DOMAIN", w.name, 1)
 }
 
+// askHTTP asks for a login, and adds the section http unless it would have only defaults.
+func (o Init) askHTTP(w *domainWizard, receiver string) error {
+	login, err := o.login.ask(w.cmd, receiver)
+	if err != nil {
+		return err
+	}
+	fields, err := login.addTo(w.sketch, o.listen)
+	if err != nil {
+		return err
+	}
+
+	comment := "# The status page has forms at login_listen, for the users in " + setup.LoginFile + ".\n"
+	if fields == nil {
+		comment = ""
+	}
+	if o.listen != config.DefaultListen {
+		fields = append(setup.NewFields("listen", o.listen), fields...)
+	}
+	if fields != nil {
+		w.sketch.AddLine("\n%shttp: %s", comment, fields)
+	}
+	return nil
+}
+
 func (o Init) addSettings(w *domainWizard, receiver string) {
 	s := w.sketch
 	if !o.noControls {
@@ -245,10 +277,6 @@ func (o Init) addSettings(w *domainWizard, receiver string) {
 			s.AddLine("\n# Each region queries these public resolvers to check that its own network works.\ncontrols: [%s]",
 				strings.Join(resolvers, ", "))
 		}
-	}
-
-	if o.listen != config.DefaultListen {
-		s.AddLine("\nhttp: %s", setup.NewFields("listen", o.listen))
 	}
 
 	// In the file, the name outlasts the loss of the host's state.
@@ -297,7 +325,7 @@ func (o Init) writeNextSteps(w *domainWizard) {
 	}
 	fmt.Fprintln(out)
 
-	gaps := append(describeAlerts(n.File), w.describeGaps()...)
+	gaps := slices.Concat(describeLogin(h, n), describeAlerts(n.File), w.describeGaps())
 	if len(n.File.Alerts.Ticket) == 0 {
 		gaps = append(gaps, "Nobody is notified of slow mail or a full disk until you add an address for tickets.")
 	}

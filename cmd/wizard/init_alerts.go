@@ -1,6 +1,7 @@
 package wizard
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -13,67 +14,104 @@ import (
 )
 
 // askAlerts asks where alerts and tickets go, and adds those destinations to the sketch.
-func (o Init) askAlerts(cmd *Console, s *setup.Sketch, watchedDomain string) error {
-	if o.pagerKey == "" && o.ticketsTo == "" && isInteractive(cmd) {
-		cmd.PrintErrln("\nOutage alerts go to PagerDuty, and problems that can wait are mailed as tickets.\n" +
-			"For a trial, or for another pager, skip the key: alerts are then mailed too.")
+func (o Init) askAlerts(w *domainWizard) error {
+	room, err := o.chat.ask(w)
+	if err != nil {
+		return err
 	}
 
+	cmd := w.cmd
 	var key secret.Secret
 	var address string
-	err := errBack
-	for errors.Is(err, errBack) {
+	for err = errBack; errors.Is(err, errBack); {
 		if key, err = o.askPagerKey(cmd); err == nil {
-			address, err = o.askTicketAddress(cmd, watchedDomain)
+			address, err = o.askTicketAddress(cmd, w.name)
 		}
 	}
 	if err != nil {
 		return err
 	}
 
-	if key.Empty() {
+	var d destinations
+	if !key.Empty() {
+		w.sketch.AddSecret(config.SecretsDir, pagerName, key)
+		d.add(pagerName, setup.NewFields("type", string(config.PagerDuty), "url", o.pagerURL), true, false)
+	}
+	if room.Name != "" {
+		w.sketch.AddSecret(config.SecretsDir, room.Name, room.Secret)
+		fields := setup.NewFields("type", string(room.Type))
+		d.add(room.Name, append(fields, setup.NewList("allow", room.Allow)...), room.getsAlerts, room.getsTickets)
+	}
+	if address != "" {
+		d.add(ticketsName, setup.NewFields("type", string(config.Mail), "to", address), false, true)
+	}
+	d.addTo(w.sketch)
+	return nil
+}
+
+// destinations are those of a new file.
+type destinations struct {
+	lines        []string
+	page, ticket []string // names
+}
+
+func (d *destinations) add(name string, fields setup.Fields, getsAlerts, getsTickets bool) {
+	d.lines = append(d.lines, name+": "+fields.String())
+	if getsAlerts {
+		d.page = append(d.page, name)
+	}
+	if getsTickets {
+		d.ticket = append(d.ticket, name)
+	}
+}
+
+// addTo adds the sections destinations and alerts to a sketch, with comments on what they lack.
+func (d destinations) addTo(s *setup.Sketch) {
+	if !slices.Contains(d.page, pagerName) {
 		s.AddLine("\n# To get alerts at a pager, add `%s: {type: pagerduty}` under destinations, its key as secrets/%[1]s,",
 			pagerName)
-		s.AddLine("# and `page: [%s]` under alerts. For other pagers, see /usr/share/doc/mailquorum/works-with.md.",
-			pagerName)
+		s.AddLine("# and `page: [%s]` under alerts. For chat rooms and other pagers, see "+
+			"/usr/share/doc/mailquorum/works-with.md.", strings.Join(append([]string{pagerName}, d.page...), ", "))
+	}
+	if d.page == nil {
 		s.AddLine("# Until then, alerts go where tickets go.")
 	}
-	if address == "" {
+	if d.ticket == nil {
 		s.AddLine("\n# For tickets, add `%s: {type: mail, to: ADDRESS}` under destinations, and `ticket: "+
 			"[%[1]s]` under alerts.", ticketsName)
 	}
-	if key.Empty() && address == "" {
-		return nil
+	if d.lines == nil {
+		return
 	}
 
-	alerts := []string{"for: 2m"}
-	s.AddLine("\ndestinations:")
-	if !key.Empty() {
-		alerts = append(alerts, "page: ["+pagerName+"]")
-		s.AddSecret(config.SecretsDir, pagerName, key)
-		s.AddLine("  %s: %s", pagerName, setup.NewFields("type", string(config.PagerDuty), "url", o.pagerURL))
-	}
-	if address != "" {
-		alerts = append(alerts, "ticket: ["+ticketsName+"]")
-		s.AddLine("  %s: %s", ticketsName, setup.NewFields("type", string(config.Mail), "to", address))
-	}
-
+	alerts := slices.Concat(setup.Fields{"for: 2m"}, setup.NewList("page", d.page), setup.NewList("ticket", d.ticket))
+	s.AddLine("\ndestinations:\n  %s", strings.Join(d.lines, "\n  "))
 	s.AddLine("\n# An alert is sent once mail has been blocked for two minutes. " +
 		"With `for: 0s`, it is sent as soon as the outage is known.")
 	s.AddLine("# Tickets report problems that can wait until the morning.\nalerts:\n  %s", strings.Join(alerts, "\n  "))
-	return nil
 }
 
 // describeAlerts returns sentences that say where the alerts of a file from init go.
 func describeAlerts(f *config.File) []string {
-	switch {
-	case len(f.Alerts.Page) > 0:
-		return []string{"Alerts go to PagerDuty."}
-	case len(f.Alerts.Ticket) == 0:
-		return []string{"Nobody is alerted of an outage until you add a pager, or an address for tickets."}
+	describe := func(names []string) string {
+		var places []string
+		for _, name := range names {
+			places = append(places, cmp.Or(map[string]string{pagerName: "PagerDuty", roomName: "the chat room"}[name],
+				f.Destinations[name].To))
+		}
+		return strings.Join(places, " and ")
 	}
 
-	sentences := []string{"Alerts go to " + f.Destinations[ticketsName].To + " as tickets, until you add a pager."}
+	switch {
+	case slices.Contains(f.Alerts.Page, roomName):
+		return []string{"Alerts go to " + describe(f.Alerts.Page) + ". The room is reminded each hour while mail fails."}
+	case len(f.Alerts.Page) > 0:
+		return []string{"Alerts go to " + describe(f.Alerts.Page) + "."}
+	case len(f.Alerts.Ticket) == 0:
+		return []string{"Nobody is alerted of an outage until you add a pager, a chat room, or an address for tickets."}
+	}
+
+	sentences := []string{"Alerts go to " + describe(f.Alerts.Ticket) + " as tickets, until you add a pager."}
 	if slices.ContainsFunc(f.Services, f.AlertsNeedMonitoredMailbox) {
 		sentences = append(sentences, "Warning: "+config.MonitoredMailboxWarning+".")
 	}

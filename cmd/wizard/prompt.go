@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"slices"
 	"strings"
 
 	"golang.org/x/term"
@@ -131,6 +132,21 @@ func (q question) ask(cmd *Console, value string) (answer string, err error) {
 		}
 		printRefusal(cmd, err)
 	}
+}
+
+// askChoice is ask for one of the choices, or its first letters.
+func (q question) askChoice(cmd *Console, value string, choices ...string) (chosen string, err error) {
+	q.check = func(answer string) error {
+		i := slices.IndexFunc(choices, func(c string) bool { return strings.HasPrefix(c, strings.ToLower(answer)) })
+		if i < 0 {
+			return fmt.Errorf("expected one of %s", strings.Join(choices, ", "))
+		}
+		chosen = choices[i]
+		return nil
+	}
+
+	_, err = q.ask(cmd, value)
+	return chosen, err
 }
 
 // printRefusal says why an answer is not taken. The mistake may be in an earlier one.
