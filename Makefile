@@ -74,7 +74,7 @@ TURNS = TestThirtyDomains
 FILTERS = TestSpamFilters|TestRspamdGreylistsOurPDF
 POSTGREY = TestPostgreyOnTheFirstDay
 IMAP_PROXY = TestADeadServerBehindPerdition
-PACKAGING = TestUpgradeFromTheLastRelease|TestAnsible|TestOneMailboxAndOneRelay|TestUpkeepWithRPM|TestImage|TestPackagesAreReproducible|TestLintian
+PACKAGING = TestUpgradeFromTheLastRelease|TestAnsible|TestTheRecipeForApprise|TestOneMailboxAndOneRelay|TestUpkeepWithRPM|TestImage|TestPackagesAreReproducible|TestLintian
 
 integration-install:
 	$(LAB)/internet.sh install
@@ -158,7 +158,7 @@ powershell: ## run the script for Microsoft 365 against stubs (needs pwsh in PAT
 	command -v pwsh >/dev/null || micromamba create -q -y -p $(PWSH_DIR) -c conda-forge powershell=$(PWSH_VERSION)
 	$(GO) test -tags integration -vet=off -count=1 -run '^TestPowerShell' ./setup
 
-packaging: integration-install ## upgrade from the last release during an outage; run the Ansible playbook, three regions that receive mail, the rpm, the image, lintian and actionlint, and build the packages twice
+packaging: integration-install ## upgrade from the last release during an outage; run the Ansible playbook, three regions that receive mail, the recipe for Apprise, the rpm, the image, lintian and actionlint, and build the packages twice
 	$(LAB)/install.sh ansible-core lintian umoci
 	$(GO) run github.com/rhysd/actionlint/cmd/actionlint@v1.7.12 .github/workflows/*.yml
 	$(REAL) -run '^($(PACKAGING))$$'

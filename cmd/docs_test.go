@@ -111,6 +111,7 @@ func TestTheFileOfTheReadmeWithItsSecrets(t *testing.T) {
 	h.write("eu/secrets/inside", testPassword)
 	h.write("eu/secrets/relay", testPassword)
 	h.write("eu/secrets/on-call", testPagerKey)
+	h.write("eu/secrets/room", "https://hooks.slack.com/services/planted")
 	h.write("eu/secrets/dead-man", "https://ping.test/planted")
 	h.want(exitOK, "config check", "example.com-inbound", "example.com-outbound", "example.com-internal")
 }

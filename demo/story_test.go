@@ -95,7 +95,8 @@ func TestTheDemoUsesTheFileOfTheReadme(t *testing.T) {
 		"mon2.example.net", "us-east.monitor.test",
 		"mon3.example.net", "ap-south.monitor.test",
 
-		// The simulated network has no UDP.
+		// The simulated network has only private addresses, and no UDP.
+		"type: slack", "type: slack, allow: [10.0.0.0/8]",
 		"dns://1.1.1.1", "tls://control-1.test",
 		"dns://9.9.9.9", "tls://control-2.test",
 		"dns://208.67.222.222", "tls://control-3.test",

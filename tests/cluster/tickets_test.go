@@ -537,7 +537,7 @@ func TestAPagerThatRefusesAndTheOutageThatItMissedAreTickets(t *testing.T) {
 
 // In the first week's trial there is no pager, so this mail is all that anybody gets.
 func TestTheRelayMailsTheTicketAboutARefusedPassword(t *testing.T) {
-	inBubble(t, edited(ReadmeFile, "page: [on-call], ", ""), func(b *bubble) {
+	inBubble(t, edited(ReadmeFile, "page: [on-call, room], ", ""), func(b *bubble) {
 		b.changePassword(true)
 		b.Tenant.CutIMAP()
 		b.within(15*time.Minute, "the ticket", func() bool { return strings.Contains(fmt.Sprint(b.tickets()), "password") })

@@ -63,8 +63,9 @@ domains:
   example.test: {account: inside, outside: [relay, regions], gateway: mimecast}
 destinations:
   on-call: {type: pagerduty}
+  room:    {type: slack, allow: [10.0.0.0/8]}
   tickets: {type: mail, to: spare@outside-1.test}
-alerts: {page: [on-call], ticket: [tickets], for: 2m}
+alerts: {page: [on-call, room], ticket: [tickets], for: 2m}
 dead_man: {}
 controls: [tls://control-1.test, tls://control-2.test, tls://control-3.test]
 regions:
@@ -265,6 +266,8 @@ func (w *World) Close() error {
 type Room struct {
 	mu    sync.Mutex
 	posts []Post
+
+	Refusal atomic.Int32 // the HTTP status with which it refuses all messages; 0: none
 }
 
 // Post is a message in a chat room.
@@ -275,6 +278,11 @@ type Post struct {
 
 // ServeHTTP takes a message in Slack's format.
 func (r *Room) ServeHTTP(w http.ResponseWriter, req *http.Request) {
+	if status := r.Refusal.Load(); status != 0 {
+		w.WriteHeader(int(status))
+		return
+	}
+
 	var message struct {
 		Text        string
 		Attachments []struct{ Text, Footer string }

@@ -5,6 +5,7 @@
 #   host.sh install             makes the root file system in HOST_ROOT, once
 #   host.sh boot DIR NAME       boots a host, which runs until standard input ends
 #   host.sh run DIR COMMAND...  runs a command on that host
+#   host.sh fetch DIR PACKAGE   downloads into DIR what a host needs to install a package
 #
 # The host's changes go to DIR/files, an overlay on HOST_ROOT. Files that are there before the boot
 # appear on the host. It uses the caller's network, so boot it with `internet.sh on`.
@@ -86,11 +87,16 @@ boot)
 	[[ -d $ROOT ]] || { echo "host.sh: no $ROOT: run make integration" >&2 && exit 1; }
 	exec unshare --mount --cgroup bash "$0" supervise "${@:2}"
 	;;
+fetch)
+	mkdir -p "$2/partial"
+	apt-get install -y -qq --download-only --no-install-recommends -o Dir::State::status="$ROOT/var/lib/dpkg/status" \
+		-o Dir::Cache::archives="$2" -o Dir::Cache::pkgcache= -o APT::Sandbox::User=root "$3"
+	;;
 supervise | init) "$@" ;;
 run)
 	pid=$(pgrep -P "$(<"$2/pid")" -x systemd) # by name: before that, its root may be this machine's
 	echo 0 >"/proc/$pid/root/sys/fs/cgroup/init.scope/cgroup.procs"
 	exec nsenter --target "$pid" --mount --pid --net --ipc --uts --cgroup "${CONFINED[@]}" env -C /root "${@:3}"
 	;;
-*) sed -n '2,7s/^# \?//p' "$0" >&2 && exit 2 ;;
+*) sed -n '2,8s/^# \?//p' "$0" >&2 && exit 2 ;;
 esac
