@@ -36,7 +36,7 @@ func TestTheRecipeForApprise(t *testing.T) {
 	}
 	h.upload("password", "secret-agent1\n")
 	h.upload("recorder.py", appriseServer)
-	h.run("apt-get install -y -qq ./*.deb; systemd-run python3 /root/recorder.py")
+	h.run("dpkg -i ./*.deb; systemd-run python3 /root/recorder.py")
 	h.run("mailquorum init --gateway none --smtp mail.tenant.test --user agent1@customer.test --password file:password")
 
 	_, recipe, _ := strings.Cut(getFile(t, "../../docs/works-with.md"), "```sh\n")
