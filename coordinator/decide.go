@@ -246,6 +246,13 @@ func (d *decider) incidentAfter(in api.Incident, n incident.Transition) api.Inci
 		}
 		if n.Kind == incident.TransitionClosed {
 			in.Ended = n.When().UTC()
+			in.WasRemoved = !slices.ContainsFunc(in.Services, func(name string) bool {
+				_, isListed := d.Node.Roster.Service(name)
+				return isListed
+			})
+		}
+		if in.WasRemoved {
+			in.Recovering = time.Time{}
 		}
 	}
 	return in

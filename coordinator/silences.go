@@ -126,6 +126,12 @@ func (nf *notifier) resolveSilence(now time.Time, e notify.Event, r store.Remark
 		return other.IsActive(now) && (len(r.Services) == 0 || slices.ContainsFunc(r.Services, other.Covers))
 	})
 
+	for _, s := range nf.Node.Roster.Services {
+		if r.Covers(s.Name) && nf.decider.selectDown(s.Provider, []string{s.Name}) != nil {
+			facts.Failing = append(facts.Failing, incident.FlowOf(nf.Node.Roster, s.Name))
+		}
+	}
+
 	e.At = now
 	e.SetText(facts.Ended())
 	nf.resolveAnnouncement(now, e)

@@ -51,9 +51,10 @@ type answer struct {
 	Incident  *api.Incident
 	Now       time.Time
 	Root      string
-	IsAtPager bool   // some pager has accepted its alert
-	Where     string // the mail stops, if the headline does not say that
-	Affected  string // the domains
+	IsAtPager bool      // some pager has accepted its alert
+	Silenced  time.Time // until when a silence or maintenance covers all its services; zero: none does
+	Where     string    // the mail stops, if the headline does not say that
+	Affected  string    // the domains
 	Users     []string
 	Contacts  []contact // one of them is at fault; call the first one first
 	QueueID   string    // of a mail that the provider holds
@@ -166,6 +167,12 @@ func (s *server) answerIncident(f frame, st api.Status, in api.Incident) answer 
 		Affected: wording.AffectedDomains(domains, in),
 		Contacts: s.listContacts(in),
 		Links:    s.source.IncidentLinks(in),
+	}
+	for _, q := range st.Silences {
+		isUncovered := func(service string) bool { return !q.Covers(service) }
+		if q.IsActive(st.Now) && !slices.ContainsFunc(in.Services, isUncovered) && q.Until.After(a.Silenced) {
+			a.Silenced = q.Until
+		}
 	}
 	a.IsAtPager = slices.ContainsFunc(in.Timeline, func(e api.Event) bool {
 		return e.What == api.Alerted && slices.Contains(s.Pagers, e.Via)

@@ -149,7 +149,7 @@ func (in Incident) WithMeasuredTimes() Incident {
 	if !start.IsZero() {
 		in.Recovering = time.Time{}
 	}
-	if isOver {
+	if isOver && !in.WasRemoved {
 		in.Recovering = cmp.Or(recovered, in.Recovering)
 	}
 	in.Onset = cmp.Or(start, in.Onset)

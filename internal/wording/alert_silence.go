@@ -15,7 +15,8 @@ type SilenceFacts struct {
 	Now     time.Time // its zone is that of all times in the texts
 	EndedBy string    // who ended it early; empty if nobody did
 
-	IsOverlapped bool // another one still covers some of its mail
+	IsOverlapped bool      // another one still covers some of its mail
+	Failing      MailFlows // those of its services that have an outage now
 }
 
 func (s SilenceFacts) scope() string {
@@ -81,6 +82,9 @@ func (s SilenceFacts) Ended() Notification {
 	n := newNotification(title, []string{lead + " (" + how + ").", lead + "."})
 	if n.Summary != lead+" ("+how+")." {
 		n = n.adding(Capitalize(how) + ".")
+	}
+	if s.Failing != nil {
+		n = n.addingOr(Capitalize(s.Failing.String())+" is still failing.", "Mail is still failing.")
 	}
 	return n
 }

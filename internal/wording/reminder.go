@@ -15,10 +15,16 @@ import (
 func Reminder(alert Notification, in api.Incident, now time.Time) Notification {
 	_, label, _ := strings.Cut(alert.Title, ": ")
 	n := Notification{Title: "Reminder: " + cmp.Or(label, alert.Title), Summary: alert.Summary}
-	n.Details = []string{paragraphOf(
-		"The trouble began "+duration.Format(now.Sub(in.Onset).Truncate(time.Minute), duration.Words)+" ago.",
-		onlyIf(in.IsDelivery(), describeMailSoFar(in.Tally)),
-		"A silence pauses these reminders.")}
+
+	scope := in.Provider
+	if domains, affected := in.AffectedDomains(); affected == 1 {
+		scope = domains[0]
+	}
+	age := duration.Format(now.Sub(in.Onset).Truncate(time.Minute), duration.Words)
+	n.Details = []string{
+		paragraphOf("The incident "+in.ID+" began "+age+" ago.", onlyIf(in.IsDelivery(), describeMailSoFar(in.Tally))),
+		"To pause these reminders, run `mailquorum silence " + scope + " --for 2h`.",
+	}
 	return n
 }
 

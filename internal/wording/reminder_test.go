@@ -24,10 +24,12 @@ func TestReminder(t *testing.T) {
 		},
 	} {
 		in := api.Incident{Subject: "delivery/mimecast", Onset: now.Add(-2*time.Hour - 270*time.Second), Tally: tally}
+		in.ID, in.Services = "delivery/mimecast/1", []string{"example.com-inbound"}
 		want = strings.Join([]string{
 			"Reminder: example.com, inbound",
 			"example.com: inbound mail is stuck.",
-			"The trouble began 2 hours 4 minutes ago. " + want + "A silence pauses these reminders.",
+			strings.TrimSpace("The incident delivery/mimecast/1 began 2 hours 4 minutes ago. " + want),
+			"To pause these reminders, run `mailquorum silence example.com --for 2h`.",
 		}, "\n")
 		if got := Reminder(alert, in, now).String(); got != want {
 			t.Errorf("got:\n%s\nwant:\n%s", got, want)

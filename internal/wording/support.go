@@ -44,6 +44,8 @@ func SupportCase(r api.Report, lookups []api.Lookup) string {
 	switch {
 	case in.State == api.IncidentOpen:
 		lines = append(lines, supportLine("Status", "still failing at "+supportTime(r.Now)))
+	case in.WasRemoved:
+		lines = append(lines, supportLine("Status", "no longer monitored since "+supportTime(in.Closed)))
 	case !in.Recovering.IsZero():
 		lines = append(lines, supportLine("Working again", supportTime(in.Recovering)))
 	case !in.Closed.IsZero():

@@ -105,7 +105,7 @@ func TestARoomIsRemindedOfALongOutage(t *testing.T) {
 		}
 		for i, p := range b.findPosts(reminderMark) {
 			for _, want := range []string{"inbound and outbound mail is stuck", fmt.Sprintf("began %d hour", i+1), " not arrived"} {
-				if !strings.Contains(p.Text, want) || len(p.Text) > 400 {
+				if !strings.Contains(p.Text, want) || len(p.Text) > 450 {
 					b.Errorf("reminder %d is long, or lacks %q:\n%s", i+1, want, p.Text)
 				}
 			}
@@ -121,11 +121,14 @@ func TestASilencePausesRemindersAndAnAcknowledgementEndsThem(t *testing.T) {
 	inBubble(t, oftenFile, func(b *bubble) {
 		b.closeSMTP()
 		alerted := b.awaitRoomAlert()
+		time.Sleep(25 * time.Minute)
 		b.wantText("/", "Acknowledge the alert in your pager")
 
-		time.Sleep(25 * time.Minute)
 		b.silenceAll(17 * time.Minute) // ends two minutes after the second reminder was due
-		time.Sleep(40 * time.Minute)
+		time.Sleep(time.Minute)
+		b.wantText("/", "silenced until")
+		time.Sleep(39 * time.Minute)
+		b.awaitText(0, 1, "Internal mail of example.test is still failing.")
 		b.coordinator("us-east").AcknowledgeNotification("1", func(api.AlertID) bool { return false }, b.Pager.Incidents()[0].Summary, "ann", time.Now())
 		time.Sleep(25 * time.Minute)
 
@@ -219,5 +222,26 @@ func TestALogThatNobodyReadsStopsNoAlert(t *testing.T) {
 
 		b.closeSMTP()
 		b.awaitAlert(b.Pager, 1)
+	})
+}
+
+func TestARemovedDomainIsNotSaidToWorkAgain(t *testing.T) {
+	inBubble(t, withShop(smallFile, ""), func(b *bubble) {
+		b.closeSMTP()
+		b.awaitRoomAlert()
+		time.Sleep(3 * time.Minute)
+		_, err := b.Laptop.RemoveDomain(Domain)
+		b.must(err)
+		b.apply()
+
+		b.awaitText(10*time.Minute, 1, "resolved: *Closed: example.test")
+		time.Sleep(time.Minute)
+		const id = "delivery/acme/1"
+		texts := b.findPosts("resolved: *Closed: ")[0].Text + b.readText("/support/"+id) + b.readText("/reports/"+id)
+		for _, claim := range []string{"ended at", "orking again", "worked again", "Over by"} {
+			if strings.Contains(texts, claim) || !strings.Contains(texts, "no longer monitored since") {
+				b.Fatalf("the texts say %q, or do not say that the domain was removed:\n%s", claim, texts)
+			}
+		}
 	})
 }

@@ -111,6 +111,7 @@ func TestDefang(t *testing.T) {
 	for text, want := range map[string]string{
 		"see https://evil.test/a.b?c=d.":            "see https[:]//evil[.]test/a[.]b?c=d.",
 		"see https://support.mimecast.com@evil.com": "see https[:]//support[.]mimecast[.]com[@]evil[.]com",
+		"evil.xn--p1ai/a, 8.8.8.8/x and 8.8.8.8:25": "evil[.]xn--p1ai/a, 8[.]8[.]8[.]8/x and 8.8.8.8:25",
 		"postmaster@ample.com":                      "postmaster[@]ample[.]com",
 		"example.com.evil.co.uk/login":              "example[.]com[.]evil[.]co[.]uk/login",
 		"WWW.evil.test and пример.рф":               "WWW[.]evil[.]test and пример[.]рф",

@@ -20,7 +20,7 @@ var linkPattern = regexp.MustCompile(`(?i)` + urlPattern + `|://|@?` + hostPatte
 
 const (
 	urlPattern  = `[a-z]*://[^\s"'<>(){}\[\],]*[\pL\pN/]`
-	hostPattern = `(?:[\pL\pN_-]+\.)+\pL{2,}`
+	hostPattern = `(?:(?:[\pL\pN_-]+\.)+(?:xn--[\w-]+|\pL{2,})|(?:\d+\.){3}\d+(?::\d+)?/)` // an IP address needs a path
 )
 
 // names is a set of URLs and host names, in lower case.
@@ -60,7 +60,7 @@ func (own names) defang(text string) string {
 
 // mayBecomeLink is false for a match of linkPattern that only looks like a host name, such as "mailquorum.yaml".
 func mayBecomeLink(match string) bool {
-	if strings.ContainsAny(match, "@:") || strings.Contains(match, "www.") {
+	if strings.ContainsAny(match, "@/") || strings.Contains(match, "www.") {
 		return true
 	}
 

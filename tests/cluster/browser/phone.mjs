@@ -50,7 +50,7 @@ await expectPage(phone, /^example.test: inbound and outbound mail is stuck/, /Ma
 assert.doesNotMatch(await readText(phone), /on it/);
 
 // Tell the users, who read it at another coordinator, without a login.
-await press("link", "Note, silence, tell the users");
+await press("link", "Add a note, or tell the users");
 await expectPage(phone, /You act as ann/);
 if (pictures) await writePicture(phone, `${pictures}/act-phone.png`);
 const draft = await phone.locator("#update textarea").inputValue();
