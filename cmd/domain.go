@@ -123,14 +123,25 @@ func writeRemoval(w io.Writer, h setup.LocalHost, domain string, r setup.Removal
 	for _, account := range r.Accounts {
 		fmt.Fprintf(w, "Removed the account %s too. Its mailbox %s still exists at the provider.\n",
 			account, r.Before.Accounts[account].Address)
-		writeFormerSecrets(w, h, account, r)
+		writeFormerFiles(w, h, account, r)
+	}
+	for _, warning := range r.After.Warnings { // such as of a relay that is no longer used
+		if !slices.ContainsFunc(r.Before.Warnings, func(p config.Problem) bool { return p.Text == warning.Text }) {
+			fmt.Fprintf(w, "Warning: %s.\n", warning.Text)
+		}
 	}
 
 	fmt.Fprintf(w, "The domain is monitored until you deploy the configuration:\n\n  %s\n", h.Command("apply"))
 }
 
-// writeFormerSecrets says which secrets of a removed account can be deleted.
-func writeFormerSecrets(w io.Writer, h setup.LocalHost, account string, r setup.Removal) {
+// writeFormerFiles says which files of a removed account can be deleted.
+func writeFormerFiles(w io.Writer, h setup.LocalHost, account string, r setup.Removal) {
+	ca := r.Before.Accounts[account].CAFile
+	trustsIt := func(other string) bool { return r.After.Accounts[other].CAFile == ca }
+	if ca != "" && !slices.ContainsFunc(r.After.AccountNames(), trustsIt) {
+		fmt.Fprintf(w, "No account needs the certificates in %s any more.\n", ca)
+	}
+
 	for _, name := range r.Before.AccountSecrets(account) {
 		usesIt := func(other string) bool { return slices.Contains(r.After.AccountSecrets(other), name) }
 		if slices.ContainsFunc(r.After.AccountNames(), usesIt) {

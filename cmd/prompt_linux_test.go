@@ -165,6 +165,7 @@ func TestInitGoesBackToAnEarlierAnswer(t *testing.T) {
 	person.answer("Webhook URL of a chat room", "")
 	person.answer("PagerDuty integration key", testPagerKey)
 	person.answer("Mail address for tickets", "back")
+	person.answer("Webhook URL of a chat room", "")
 	person.answer("PagerDuty integration key", "")
 	person.answer("Mail address for tickets", "")
 	person.answer("User name for the status page", "")

@@ -162,14 +162,13 @@ func newSilence(kind, short, effect string) *cobra.Command {
 		Long: short + `.
 
 No alerts are sent for the service during that time. If mail is still failing at
-the end, the alert is sent then. The people who would be alerted are notified when it
-begins. The limit is 7 days. The name of a gateway or mailbox provider stands for all
-mail that passes through it. ` + effect,
+the end, an alert that was held back is sent then. The destinations for tickets are told
+when it begins. The limit is 7 days. The name of a gateway or mailbox provider stands for
+all mail that passes through it. ` + effect,
 		Args: args(cobra.MinimumNArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if until+length == "" {
-				return usageErrorf("say how long it lasts, as in `mailquorum %s %s --for 2h`, "+
-					"or when it ends, as in `--until 18:00`", kind, strings.Join(args, " "))
+				return usageErrorf("say how long it lasts, as in `mailquorum %s %s`", kind, suggestLength(args, from))
 			}
 			if _, _, err := api.ParseSpan(from, until, length, time.Time{}); err != nil { // checks only the syntax
 				return usageErrorf("--from, --until and --for: %v", err)
@@ -210,12 +209,28 @@ mail that passes through it. ` + effect,
 	return cmd
 }
 
+// suggestLength returns the arguments of a silence or maintenance that lacks its length, with one. That may be the last
+// argument, if it looks like one.
+func suggestLength(args []string, from string) string {
+	length, last := "2h", len(args)-1
+	if _, _, err := api.ParseSpan("", "", args[last], time.Time{}); err == nil && last > 0 {
+		args, length = args[:last], args[last]
+	}
+
+	line := strings.Join(args, " ")
+	if from != "" {
+		line += fmt.Sprintf(" --from %q", from)
+	}
+	return line + " --for " + length
+}
+
 func newResume() *cobra.Command {
 	var s remarkClient
 	cmd := &cobra.Command{
 		Use:   "resume DOMAIN|ID",
 		Short: "End a silence or maintenance early",
-		Long: `Ends a silence or maintenance. If mail is still failing, its alert is then sent immediately.
+		Long: `Ends a silence or maintenance. If mail is still failing, an alert that was held back is
+sent immediately, and reminders go on.
 
 With the name of a domain, a service or a gateway, or with all, it ends the one that is in
 force for that. If there are several, or if it covers other mail too, it only lists them,

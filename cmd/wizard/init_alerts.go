@@ -15,17 +15,16 @@ import (
 
 // askAlerts asks where alerts and tickets go, and adds those destinations to the sketch.
 func (o Init) askAlerts(w *domainWizard) error {
-	room, err := o.chat.ask(w)
-	if err != nil {
-		return err
-	}
-
-	cmd := w.cmd
+	var room chatRoom
 	var key secret.Secret
 	var address string
-	for err = errBack; errors.Is(err, errBack); {
-		if key, err = o.askPagerKey(cmd); err == nil {
-			address, err = o.askTicketAddress(cmd, w.name)
+	err := errBack
+	for errors.Is(err, errBack) {
+		if room, err = o.chat.ask(w); err == nil {
+			key, err = o.askPagerKey(w.cmd)
+		}
+		if err == nil {
+			address, err = o.askTicketAddress(w.cmd, w.name)
 		}
 	}
 	if err != nil {

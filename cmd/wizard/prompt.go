@@ -160,6 +160,8 @@ func (q question) askSecret(cmd *Console, ref string) (secret.Secret, error) {
 		s, err := q.readSecret(cmd, ref)
 		switch {
 		case err != nil:
+		case s.Empty() && !q.isOptional && isInteractive(cmd):
+			err = errors.New("an answer is needed")
 		case s.Empty() && !q.isOptional:
 			err = errors.New("a secret is needed: type it at a terminal, or give file:PATH or env:NAME")
 		case !s.Empty() && q.check != nil:

@@ -17,7 +17,13 @@ type ChatRoom struct {
 	Warning string          // why the URL may stop working, as a clause; usually empty
 }
 
-var discordHost = regexp.MustCompile(`^((ptb|canary)\.)?discord(app)?\.com$`)
+var (
+	discordHost    = regexp.MustCompile(`^((ptb|canary)\.)?discord(app)?\.com$`)
+	discordWebhook = regexp.MustCompile(`^/api(/v\d+)?/webhooks/[^/]+/[^/]+`)
+
+	// serviceHost matches the hosts at which the four services have their rooms and their webhooks.
+	serviceHost = regexp.MustCompile(`(^|\.)(slack|discord|discordapp|teams\.microsoft|chat\.google)\.com$`)
+)
 
 // RecognizeChatRoom finds the service behind the URL of an incoming webhook, without a request. It returns an error for
 // a URL that cannot work. No error shows the URL.
@@ -29,17 +35,18 @@ func RecognizeChatRoom(webhook secret.Secret) (ChatRoom, error) {
 	}
 
 	host := strings.ToLower(u.Hostname())
+	firstFolder, _, _ := strings.Cut(strings.TrimPrefix(u.Path, "/"), "/")
 	room := ChatRoom{URL: secret.New(address)}
 	switch {
 	case host == "chat.googleapis.com":
 		room.Service, room.Type = "Google Chat", GoogleChat
-	case host == "hooks.slack.com" && !strings.HasPrefix(u.Path, "/services/"):
+	case host == "hooks.slack.com" && (firstFolder == "triggers" || firstFolder == "workflows"):
 		return ChatRoom{}, errors.New("this URL starts a Slack workflow, which may accept a message and post nothing: " +
 			"create an incoming webhook, whose URL begins with https://hooks.slack.com/services/")
-	case host == "hooks.slack.com":
+	case host == "hooks.slack.com" && firstFolder == "services":
 		room.Service, room.Type = "Slack", Slack
-	case discordHost.MatchString(host) && strings.Contains(u.Path, "/webhooks/"):
-		u.Path = strings.TrimSuffix(strings.TrimSuffix(u.Path, "/"), "/slack") + "/slack"
+	case discordHost.MatchString(host) && discordWebhook.MatchString(u.Path):
+		u.Path = discordWebhook.FindString(u.Path) + "/slack"
 		room = ChatRoom{Service: "Discord", Type: Slack, URL: secret.New(u.String())}
 	case strings.HasSuffix(host, ".api.powerplatform.com"):
 		room.Service, room.Type = "Microsoft Teams", Teams
@@ -50,6 +57,12 @@ func RecognizeChatRoom(webhook secret.Secret) (ChatRoom, error) {
 	case strings.HasSuffix(host, ".webhook.office.com"):
 		return ChatRoom{}, errors.New("this is a connector of Teams, which Microsoft has retired: " +
 			`create a workflow that starts with "When a Teams webhook request is received", and use its URL`)
+	case serviceHost.MatchString(host):
+		return ChatRoom{}, errors.New("this is not the URL of an incoming webhook: create one in the room's settings")
+	}
+
+	if room.Service != "" && u.Scheme != "https" {
+		return ChatRoom{}, errors.New("expected https:// for " + room.Service)
 	}
 	return room, nil
 }

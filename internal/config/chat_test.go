@@ -31,7 +31,11 @@ func TestRecognizeChatRoom(t *testing.T) {
 		"https://corp.webhook.office.com/webhookb2/planted":                             "create a workflow",
 		"https://hooks.slack.com.example.net/services/planted":                          "[  https://hooks",
 		"hooks.slack.com/services/planted":                                              "begins with https://",
-		"https://[planted":                                                              "begins with https://",
+		"https://acme.slack.com/archives/planted":                                       "not the URL of an incoming webhook",
+		"https://discord.com/channels/1/planted":                                        "not the URL of an incoming webhook",
+		"https://discord.com/api/v10/webhooks/1/planted/github":                         "/planted/slack ",
+		"http://hooks.slack.com/services/planted":                                       "expected https:// for Slack",
+		"https://[planted": "begins with https://",
 	} {
 		room, err := RecognizeChatRoom(secret.New(address))
 		got := fmt.Sprint([]any{room.Service, room.Type, room.URL.RevealValue(), room.Warning, err})
