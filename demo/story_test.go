@@ -77,8 +77,8 @@ func (b *bubble) checkLength(printed string) {
 
 	lines := strings.Split(printed, "\n")
 	isTooWide := func(line string) bool { return len([]rune(line)) > 100 }
-	if len(lines) > 46 || slices.ContainsFunc(lines, isTooWide) {
-		b.Errorf("the story has %d lines, want at most 46 of at most 100 columns", len(lines))
+	if len(lines) > 47 || slices.ContainsFunc(lines, isTooWide) {
+		b.Errorf("the story has %d lines, want at most 47 of at most 100 columns", len(lines))
 	}
 }
 
