@@ -141,7 +141,7 @@ var gatewayRows = []row{
 			b.Outside1.Set(listed, b.Gateway.IPs()...)
 			b.Outside2.Set(listed, b.Gateway.IPs()...)
 		},
-		alert: []string{outboundStops + "Acme.", "on a blocklist", "zen.spamhaus.org"}, down: named{Outbound: gateway},
+		alert: []string{outboundStops + "Acme.", "on a blocklist", "zen[.]spamhaus[.]org"}, down: named{Outbound: gateway},
 	},
 	{
 		name: "mx1 down", file: withMoreMail(File), lasts: 12 * time.Minute, fault: func(b *bubble) { b.must(b.Gateway[0].SetSMTPDown(true)) },
