@@ -106,18 +106,10 @@ func addEnums(t *testing.T, schemas map[string]any) {
 	}
 }
 
-// withoutOptional removes the fields with the option omitzero, which the library does not know, from those that a
-// schema requires.
+// withoutOptional removes the fields that the server sets from those that the schema of a remark requires.
 func withoutOptional(schema map[string]any, typ reflect.Type) map[string]any {
-	optional := map[any]bool{}
-	for _, f := range reflect.VisibleFields(typ) {
-		name, options, _ := strings.Cut(f.Tag.Get("json"), ",")
-		isSetByServer := typ == reflect.TypeFor[api.Remark]() && (name == "id" || name == "made")
-		optional[name] = options == "omitzero" || isSetByServer
-	}
-
-	if required, ok := schema["required"].([]any); ok {
-		schema["required"] = slices.DeleteFunc(required, func(name any) bool { return optional[name] })
+	if required, ok := schema["required"].([]any); ok && typ == reflect.TypeFor[api.Remark]() {
+		schema["required"] = slices.DeleteFunc(required, func(name any) bool { return name == "id" || name == "made" })
 	}
 	return schema
 }

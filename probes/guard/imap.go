@@ -17,7 +17,7 @@ const (
 // WrapIMAP returns a connection that checks and normalizes each IMAP response before the
 // library reads it. Pass g itself as top, or the TLS connection over g. These trip the guard:
 //
-//   - a parenthesis in a capability list, on which go-imap v2.0.0-beta.8 loops for ever
+//   - a parenthesis in a capability list, on which go-imap v2.0.0-beta.9 loops for ever
 //     (readCapabilities in imapclient/capability.go)
 //   - a line above MaxLine or a literal above MaxLiteral
 //   - any input in which go-imap and this check might disagree on where a literal is

@@ -97,7 +97,7 @@ func (s *session) Data(data io.Reader) error {
 		return smtp.ErrDataTooLarge
 	case errors.Is(err, smtp.ErrDataReset):
 		// The client has given up between two BDAT, and nobody waits for this goroutine. If it returned, go-smtp
-		// v0.25.1 would take the result for that of the next message, and could block for ever.
+		// v0.26.0 would take the result for that of the next message, and could block for ever.
 		runtime.Goexit()
 	case err != nil:
 		return errTryLater

@@ -123,6 +123,31 @@ func TestTokensLogIn(t *testing.T) {
 	}
 }
 
+// Microsoft's tokens have two kilobytes, and do not fit into the AUTH command (RFC 4954 section 4). Its manual shows the
+// server's answer to that command without a space.
+func TestALongTokenFollowsTheCommand(t *testing.T) {
+	token := strings.Repeat("0123456789abcdef", 128)
+	line := base64.StdEncoding.EncodeToString([]byte("user=agent1@provider.test\x01auth=Bearer " + token + "\x01\x01"))
+	answer := http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		w.Header().Set("Content-Type", "application/json")
+		fmt.Fprintf(w, `{"access_token":%q,"token_type":"Bearer","expires_in":3600}`, token)
+	})
+
+	for _, goOn := range []string{"S 334 ", "S 334"} {
+		inBubble(t, func(t *testing.T) {
+			s := newOAuthSite(t)
+			s.answer.Store(&answer)
+			res, err := s.send(t, "C AUTH XOAUTH2", goOn, "C "+line, "S 235 2.7.0 welcome")
+			if err != nil {
+				t.Errorf("%q: %v", goOn, err)
+			}
+			if dialogue := res.Dialogue.String(); strings.Contains(dialogue, line[:100]) {
+				t.Errorf("the token is printed: %s", dialogue)
+			}
+		})
+	}
+}
+
 // A token that has expired is replaced before anything is sent.
 func TestAnExpiredTokenIsReplaced(t *testing.T) {
 	inBubble(t, func(t *testing.T) {

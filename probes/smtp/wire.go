@@ -182,6 +182,11 @@ func (w *wire) Read(b []byte) (n int, err error) {
 		n, err = w.in.Read(b)
 	}
 
+	// A reply may be only a code (RFC 5321 section 4.2), but the library wants a space after that.
+	if n == len("334\r\n") && w.last == '\n' && string(b[3:n]) == "\r\n" {
+		n, w.injected = 3, " \r\n"
+	}
+
 	if n > 0 {
 		w.last = b[n-1]
 	}
