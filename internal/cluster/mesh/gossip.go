@@ -36,6 +36,10 @@ func (m *Mesh) Send(msg []byte) {
 // this node has a link to every other node, and all have answered their last ping, the message travels in the next
 // ping, and need not be forwarded. So a link that dies silently loses one such message, and the next goes around it.
 func (m *Mesh) SendRoutine(msg []byte) {
+	if len(m.peers) == 0 {
+		return
+	}
+
 	var links []*link
 	for _, p := range m.peers {
 		l := p.link.Load()
@@ -180,6 +184,12 @@ func (m *Mesh) memberlistConfig() *memberlist.Config {
 	c.TCPTimeout = 2 * timeout
 	c.HandoffQueueDepth = frameBurst
 	c.DeadNodeReclaimTime = time.Millisecond // 0 would mean never
+
+	// A node that is alone has nobody to gossip with, and memberlist starts no timer for an interval of zero. The peers
+	// are fixed for the life of a mesh.
+	if len(m.peers) == 0 {
+		c.GossipInterval, c.ProbeInterval, c.PushPullInterval = 0, 0, 0
+	}
 	return c
 }
 

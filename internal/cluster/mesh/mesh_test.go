@@ -8,7 +8,10 @@ import (
 	"log/slog"
 	"net"
 	"os"
+	"regexp"
 	"runtime"
+	"runtime/pprof"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"syscall"
@@ -298,6 +301,27 @@ func TestAlone(t *testing.T) {
 		}
 		c.stop()
 	})
+}
+
+// Each of memberlist's timers has a goroutine, which wakes the process up to twice a second.
+func TestOnlyANodeWithPeersHasTimersForGossip(t *testing.T) {
+	for nodes, wantsTimers := range map[int]bool{1: false, 2: true} {
+		synctest.Test(t, func(t *testing.T) {
+			c := newCluster(t, nodes, 0).startAll()
+			synctest.Wait()
+
+			var stacks strings.Builder
+			_ = pprof.Lookup("goroutine").WriteTo(&stacks, 2)                                 // a strings.Builder takes everything
+			bubble := regexp.MustCompile(`synctest bubble \d+\]`).FindString(stacks.String()) // this goroutine comes first
+			hasTimers := slices.ContainsFunc(strings.Split(stacks.String(), "\n\n"), func(g string) bool {
+				return strings.Contains(g, bubble) && strings.Contains(g, "memberlist.(*Memberlist).schedule")
+			})
+			if hasTimers != wantsTimers {
+				t.Errorf("%d nodes: memberlist has timers: %v", nodes, hasTimers)
+			}
+			c.stop()
+		})
+	}
 }
 
 // The agents restore the coordinators' messages, even if all coordinators lose everything at once.
