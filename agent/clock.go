@@ -13,6 +13,10 @@ import (
 // of an outage that is going on. Nobody knows how long the host was off, so all are moved back by the same time, until
 // the newest of them lies just before now.
 func (j *recorder) moveBackFutureCanaries(now time.Time) error {
+	if j.LastChange().Sub(now) <= wire.MaxClockError {
+		return nil
+	}
+
 	var future []probes.Canary
 	var newest time.Time
 	collect := func(c probes.Canary) {

@@ -12,6 +12,7 @@ import (
 	"mailquorum/internal/cluster/canarysync"
 	"mailquorum/internal/cluster/node"
 	"mailquorum/internal/instant"
+	"mailquorum/internal/roster"
 	"mailquorum/internal/sqlite"
 	"mailquorum/internal/wait"
 	"mailquorum/probes"
@@ -136,13 +137,26 @@ func (j *recorder) skipDamaged(err error) error {
 	return nil
 }
 
-// deleteExpired deletes the canaries that are older than the retention.
+// expiryKey names the time of the last deletion in the journal.
+const expiryKey = "journal/expired"
+
+// deleteExpired deletes the canaries that are older than the retention. That reads the whole journal, so it does
+// nothing if it has been done within a day, even if the agent was reloaded since.
 func (j *recorder) deleteExpired(ctx context.Context) {
-	before := time.Now().Add(-j.retention)
-	for deleted := int64(1); deleted > 0 && ctx.Err() == nil; {
-		var err error
-		if deleted, err = j.Prune(before); err != nil {
+	now := time.Now()
+	var last time.Time
+	if j.loadJSON(expiryKey, &last) == nil && now.Sub(last).Abs() < roster.Day {
+		return
+	}
+
+	for ctx.Err() == nil {
+		deleted, err := j.Prune(now.Add(-j.retention))
+		if err != nil {
 			j.logError("cannot delete old test messages from the journal", err)
+			return
+		}
+		if deleted == 0 {
+			j.saveJSON(expiryKey, now)
 			return
 		}
 	}

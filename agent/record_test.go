@@ -221,8 +221,8 @@ func BenchmarkServeJournal(b *testing.B) {
 	b.ReportMetric(float64(copied)/b.Elapsed().Seconds(), "canaries/s")
 }
 
-// The journal deletes rows older than the retention at the start, and then daily. (An agent's day
-// takes a minute to simulate.)
+// The journal deletes rows older than the retention once a day, however often the agent starts. (An agent's day takes a
+// minute to simulate.)
 func TestTheJournalForgetsWhatIsOld(t *testing.T) {
 	inWorld(t, func(c *Config) {
 		c.Retention = 48 * time.Hour
@@ -243,10 +243,19 @@ func TestTheJournalForgetsWhatIsOld(t *testing.T) {
 		if !known(probes.ID{2}) {
 			t.Error("what is younger than the retention is forgotten")
 		}
-		w.stop()
-		time.Sleep(2 * time.Hour)
 		w.change = func(c *Config) { c.Retention = 48 * time.Hour }
-		w.start()
-		w.within(time.Minute, "the other one is forgotten two hours later", func() bool { return !known(probes.ID{2}) })
+		restartAfter := func(pause time.Duration) {
+			w.stop()
+			time.Sleep(pause)
+			w.start()
+		}
+
+		restartAfter(2 * time.Hour)
+		time.Sleep(time.Minute)
+		if !known(probes.ID{2}) {
+			t.Error("a start has searched the whole journal again")
+		}
+		restartAfter(22 * time.Hour)
+		w.within(time.Minute, "the other one is forgotten a day later", func() bool { return !known(probes.ID{2}) })
 	})
 }

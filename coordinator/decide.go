@@ -58,13 +58,13 @@ func newDecider(cfg *Config) (*decider, error) {
 	}
 
 	for _, s := range ro.Services {
-		d.providers[s.Provider] = &provider{machine: incident.NewMachine(ro, s.Provider)}
+		d.addProvider(s.Provider)
 	}
 
 	// A provider that has left the roster gets a machine too, which closes its incidents.
 	for _, saved := range cfg.Store.ListMachines() {
 		name := api.Subject(saved.Subject).Provider()
-		d.providers[name] = &provider{machine: incident.NewMachine(ro, name)}
+		d.addProvider(name)
 		if err := d.providers[name].machine.Restore(saved.Snapshot); err != nil {
 			return nil, fmt.Errorf("reading the store: %w", err)
 		}
@@ -79,7 +79,14 @@ func newDecider(cfg *Config) (*decider, error) {
 	return d, nil
 }
 
-// run decides periodically, and soon after each report that matters, until ctx ends.
+// addProvider gives a provider its incident machine, unless it has one.
+func (d *decider) addProvider(name string) {
+	if d.providers[name] == nil {
+		d.providers[name] = &provider{machine: incident.NewMachine(d.Node.Roster, name)}
+	}
+}
+
+// run decides periodically, and soon after each report with urgent news, until ctx ends.
 func (d *decider) run(ctx context.Context) {
 	tick := time.NewTimer(d.untilTick())
 	defer tick.Stop()

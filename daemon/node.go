@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"mailquorum/agent/journal"
+	"mailquorum/coordinator/records/history"
 	"mailquorum/coordinator/records/store"
 	"mailquorum/internal/cluster/node"
 	"mailquorum/internal/cluster/wire"
@@ -63,14 +64,15 @@ func (w Network) isPortFreed(failure error) bool {
 	return err == nil && l.Close() == nil
 }
 
-// process holds the parts of a node that outlive a reload. The journal and the store stay open,
-// because on a full disk their newest data exists only in memory.
+// process holds the parts of a node that outlive a reload. The journal and the store stay open, because on a full disk
+// their newest data exists only in memory. The history's file stays open, because checking it takes up to two seconds.
 type process struct {
 	Options
 	configState func() wire.Config
 
 	journal  *journal.Journal
 	store    *store.Store
+	history  *history.History
 	claims   node.Claims
 	port     keptPort
 	setups   *node.Setups
@@ -228,7 +230,7 @@ func (p *process) loadSetups(log *slog.Logger) *node.Setups {
 // openJournal opens the journal, unless it is open and sound.
 func (p *process) openJournal(log *slog.Logger) (err error) {
 	if p.journal != nil {
-		if err := p.journal.Writable(); !errors.Is(err, sqlite.ErrCorrupt) && !errors.Is(err, sqlite.ErrDisplaced) {
+		if !mustReopen(p.journal.Writable()) {
 			return nil
 		}
 		_ = p.journal.Close() // the file is lost already
@@ -244,6 +246,11 @@ func (p *process) openJournal(log *slog.Logger) (err error) {
 	return nil
 }
 
+// mustReopen reports whether a database is unwritable because its file is damaged, or has been removed or replaced.
+func mustReopen(unwritable error) bool {
+	return errors.Is(unwritable, sqlite.ErrCorrupt) || errors.Is(unwritable, sqlite.ErrDisplaced)
+}
+
 func (p *process) close() (err error) {
 	p.port.close()
 	if p.journal != nil {
@@ -252,6 +259,7 @@ func (p *process) close() (err error) {
 	if p.store != nil {
 		err = errors.Join(err, p.store.Close())
 	}
+	p.closeHistoryFile()
 	return err
 }
 

@@ -5,6 +5,7 @@
 package daemon
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"database/sql"
@@ -188,6 +189,56 @@ func TestReloadKeepsWhatIsNotOnDisk(t *testing.T) {
 		must(0, stop())
 		defer s.start()()
 		wantRemark("after a restart")
+	})
+}
+
+// Opening the history checks it, which reads up to a gigabyte.
+func TestAReloadOpensTheHistoryOnlyIfItWasReplaced(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newSite(t, titledFile("first"))
+		defer s.start()()
+		first := s.current().History
+
+		s.reload(titledFile("second"))
+		s.wantAlert("/metrics", "\nmailquorum_config_version 2\n")
+		if s.current().History != first || first.Check() != nil {
+			t.Error("the history was closed")
+		}
+
+		path := s.Host.StatePath(historyFile)
+		must(0, os.WriteFile(path+".new", []byte(strings.Repeat("damage", 1000)), 0o600))
+		must(0, os.Rename(path+".new", path))
+		s.reload(titledFile("third"))
+		s.wantAlert("/metrics", "\nmailquorum_config_version 3\n")
+		if h := s.current().History; h == first || h.Writable() != nil {
+			t.Errorf("the history was not opened again: %v", h.Writable())
+		}
+	})
+}
+
+// A write that meets damage restarts the node. But the copying of a journal begins with a query, and gets no further.
+func TestAReloadReplacesAHistoryThatHasShownDamage(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newSite(t, titledFile("first"))
+		must(0, s.start()()) // the stop moves all rows from the write-ahead log into the file
+		defer s.start()()
+
+		path := s.Host.StatePath(historyFile)
+		must(0, os.WriteFile(path, bytes.Repeat([]byte{0xaa}, len(must(os.ReadFile(path)))), 0o600))
+		h := s.current().History
+		h.DB().SetMaxIdleConns(0) // empties the caches
+		if _, _, err := h.Mark("eu"); err == nil || !strings.Contains(err.Error(), "Reload mailquorum on this host") {
+			t.Errorf("the error does not say what to do: %v", err)
+		}
+
+		s.reload(titledFile("second"))
+		s.wantAlert("/metrics", "\nmailquorum_database_damaged 1\n")
+		if strings.Contains(s.log.String(), "restarting to replace") {
+			t.Error("only a later write has noticed the damage")
+		}
+		if err := s.current().History.Check(); err != nil {
+			t.Error(err)
+		}
 	})
 }
 

@@ -4,6 +4,7 @@ import (
 	"database/sql"
 	"path/filepath"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/google/go-cmp/cmp"
@@ -76,6 +77,31 @@ func TestDamagedRowIsReportedAndTheOthersAreRead(t *testing.T) {
 	if err == nil || len(got) != 1 || got[0] != good {
 		t.Errorf("read %v, error %v; want only the good row, and an error", got, err)
 	}
+}
+
+// All skips the rows that have not changed for long. A canary's times may be those of a clock that was ahead.
+func TestAllFindsEachCanaryOfAPeriod(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		j := open(t, filepath.Join(t.TempDir(), "agent.db"))
+		began := time.Now()
+		for hour := range 48 {
+			now := probes.Canary{ID: probes.NewID(), Sent: time.Now(), Outcome: probes.Delivered}
+			ahead := probes.Canary{ID: probes.NewID(), Sent: time.Now().Add(30 * time.Minute), Outcome: probes.Delivered}
+			if err := j.Save(ahead, now); err != nil {
+				t.Fatal(hour, err)
+			}
+			time.Sleep(time.Hour)
+		}
+
+		var got, want []time.Duration
+		for sent := 24*time.Hour + 30*time.Minute; sent < 47*time.Hour; sent += 30 * time.Minute {
+			want = append(want, sent)
+		}
+		err := j.All(began.Add(want[0]), began.Add(47*time.Hour), func(c probes.Canary) { got = append(got, c.Sent.Sub(began)) })
+		if diff := cmp.Diff(want, got); diff != "" || err != nil {
+			t.Errorf("%v; sent after (-want +got):\n%s", err, diff)
+		}
+	})
 }
 
 func TestLearnedIsKept(t *testing.T) {

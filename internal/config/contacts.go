@@ -40,7 +40,7 @@ func (f *File) Contacts() wording.Contacts {
 
 func (f *File) addAccountContacts(c wording.Contacts, name string) {
 	a := f.account(name)
-	if a == nil {
+	if _, isAdded := c.Accounts[name]; a == nil || isAdded {
 		return
 	}
 

@@ -64,7 +64,7 @@ func (h *History) Answer(q Query) (p Page, err error) {
 	case listRanks:
 		var r Record
 		const query = `SELECT name, rank FROM record WHERE name > $1 ORDER BY name LIMIT $2`
-		err = forEachRow(h.DB(), query, []any{q.Name, pageItems}, []any{&r.Key, &r.Rank}, func() {
+		err = h.read(query, []any{q.Name, pageItems}, []any{&r.Key, &r.Rank}, func() {
 			p.Records = append(p.Records, r)
 		})
 
@@ -111,7 +111,7 @@ func (h *History) Answer(q Query) (p Page, err error) {
 func (h *History) readDigests(before int64, limit int) (days []dayDigest, err error) {
 	const query = `SELECT start, sum(digest) FROM summary WHERE start < $1 GROUP BY start ORDER BY start DESC LIMIT $2`
 	var d dayDigest
-	err = forEachRow(h.DB(), query, []any{before, limit}, []any{&d.Start, &d.Digest}, func() { days = append(days, d) })
+	err = h.read(query, []any{before, limit}, []any{&d.Start, &d.Digest}, func() { days = append(days, d) })
 	return days, err
 }
 

@@ -13,6 +13,7 @@ import (
 	"fmt"
 	"log/slog"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"mailquorum/coordinator/records/downtime"
@@ -72,6 +73,8 @@ CREATE TABLE record (name TEXT PRIMARY KEY, rank BLOB NOT NULL, crc INTEGER NOT 
 type History struct {
 	backend
 	rowsPerInsert int // PostgreSQL pays per statement, SQLite per placeholder
+
+	hasShownDamage atomic.Bool
 }
 
 // backend is SQLite or PostgreSQL. Both run the same queries.
@@ -352,7 +355,8 @@ func putMark(tx *sql.Tx, from Batch, now time.Time) error {
 // Mark returns up to which revision an agent's journal is copied, and when. It returns zeros
 // for an unknown agent or a damaged row, so that everything is copied again.
 func (h *History) Mark(node string) (upto int64, at time.Time, err error) {
-	return readMark(h.DB(), node)
+	upto, at, err = readMark(h.DB(), node)
+	return upto, at, h.noteDamage(err)
 }
 
 func readMark(db querier, node string) (upto int64, at time.Time, err error) {

@@ -14,7 +14,7 @@ type Monitor struct {
 	Name string
 
 	// Fallback is called if the database belongs to the monitor named owner. It returns the history to use
-	// instead, which is closed with the one that Connect has returned. After an error it is called again.
+	// instead, which the caller of Connect must close. After an error it is called again, but never after Close.
 	Fallback func(owner string) (*History, error)
 }
 

@@ -84,7 +84,7 @@ type database struct {
 	isReady  atomic.Bool // the owner and the schema have been checked
 	fallback atomic.Pointer[History]
 
-	mu       sync.Mutex // held while the fallback is opened or closed
+	mu       sync.Mutex // held while the fallback is opened
 	isClosed bool
 }
 
@@ -143,9 +143,6 @@ func (d *database) Close() error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.isClosed = true
-	if h := d.fallback.Load(); h != nil {
-		err = errors.Join(err, h.Close())
-	}
 	return err
 }
 

@@ -103,11 +103,12 @@ func (h *History) readRows(clause, service string, from, to time.Time, f func(Ro
 // ReadOutcomes calls f with each canary of a service that was sent in [from, to), oldest first,
 // including follow-up canaries. It is faster than ReadCanaries, because it reads no details.
 func (h *History) ReadOutcomes(service string, from, to time.Time, f func(downtime.Canary)) error {
-	return forEachCanary(h.DB(), service, from.UnixMilli(), to.UnixMilli(), func(r *row) {
+	err := forEachCanary(h.DB(), service, from.UnixMilli(), to.UnixMilli(), func(r *row) {
 		if r.Scan == 0 {
 			f(r.toDowntime())
 		}
 	})
+	return h.noteDamage(err)
 }
 
 // ReadWithScans is ReadOutcomes, but also passes the records of the times in which a mailbox was not read or a region
@@ -124,7 +125,7 @@ func (h *History) ReadScheduled(service string, from, to time.Time, f func(downt
 		WHERE look = 0 AND confirm = 0 AND set_aside = '' AND ` + inPeriod
 	var r row
 	args := []any{service, from.UnixMilli(), to.UnixMilli()}
-	return forEachRow(h.DB(), query, args, []any{&r.Sent, &r.Latency, &r.Outcome, &r.Failed}, func() { f(r.toDowntime()) })
+	return h.read(query, args, []any{&r.Sent, &r.Latency, &r.Outcome, &r.Failed}, func() { f(r.toDowntime()) })
 }
 
 // ReadNewest calls f with the last n canaries of a service that were sent before a time, newest first.
@@ -153,7 +154,7 @@ func (h *History) ReadNeighbours(service string, c downtime.Canary) (earlier, la
 func (h *History) readOutcomes(clause string, args []any, f func(downtime.Canary)) error {
 	var r row
 	query := `SELECT ` + rowColumns + ` FROM canary WHERE ` + clause
-	return forEachRow(h.DB(), query, args, r.columns(), func() { f(r.toDowntime()) })
+	return h.read(query, args, r.columns(), func() { f(r.toDowntime()) })
 }
 
 // ReadFirstSent returns when a service's first canary was sent, or the zero time if it has none. If that canary has
@@ -162,7 +163,7 @@ func (h *History) ReadFirstSent(service string) (first time.Time, err error) {
 	const query = `SELECT (SELECT min(sent) FROM canary WHERE service = $1),
 		(SELECT min(start) FROM summary WHERE service = $1)`
 	var sent, start sql.NullInt64
-	err = forEachRow(h.DB(), query, []any{service}, []any{&sent, &start}, func() {
+	err = h.read(query, []any{service}, []any{&sent, &start}, func() {
 		switch {
 		case sent.Valid && sent.Int64 < start.Int64+day:
 			first = time.UnixMilli(sent.Int64).UTC()
@@ -197,7 +198,7 @@ func (h *History) forEachDetailed(clause string, args []any, f func(*row)) error
 	const query = `SELECT ` + rowColumns + `, raw, coalesce(raw_crc, 0)
 		FROM canary LEFT JOIN entry ON entry.id = canary.id AND entry.node = canary.node WHERE `
 	var r row
-	return forEachRow(h.DB(), query+clause, args, append(r.columns(), &r.Raw, &r.RawCRC), func() { f(&r) })
+	return h.read(query+clause, args, append(r.columns(), &r.Raw, &r.RawCRC), func() { f(&r) })
 }
 
 // parseOutcome returns probes.Unknown for a damaged name.
@@ -212,6 +213,23 @@ func parseOutcome(name string) (o probes.Outcome) {
 type querier interface {
 	Query(query string, args ...any) (*sql.Rows, error)
 }
+
+// read is forEachRow outside of a transaction.
+func (h *History) read(query string, args, columns []any, f func()) error {
+	return h.noteDamage(forEachRow(h.DB(), query, args, columns, f))
+}
+
+// noteDamage remembers if the error of a query says that the file is damaged. It returns the error, with advice if so.
+func (h *History) noteDamage(err error) error {
+	if !errors.Is(sqlite.Classify(err), sqlite.ErrCorrupt) {
+		return err
+	}
+	h.hasShownDamage.Store(true)
+	return fmt.Errorf("%w. Reload mailquorum on this host, so that it checks history.db", err)
+}
+
+// HasShownDamage reports whether a query has found the file damaged since it was opened.
+func (h *History) HasShownDamage() bool { return h.hasShownDamage.Load() }
 
 // forEachRow runs a query. For each row it scans into columns and calls f.
 func forEachRow(db querier, query string, args, columns []any, f func()) error {

@@ -29,7 +29,7 @@ func (h *History) PutRecord(r Record) error {
 func (h *History) ListRanks() (map[string][]byte, error) {
 	ranks := map[string][]byte{}
 	var r Record
-	err := forEachRow(h.DB(), `SELECT name, rank FROM record`, nil, []any{&r.Key, &r.Rank}, func() {
+	err := h.read(`SELECT name, rank FROM record`, nil, []any{&r.Key, &r.Rank}, func() {
 		ranks[r.Key] = r.Rank
 	})
 	return ranks, err
@@ -39,7 +39,7 @@ func (h *History) ListRanks() (map[string][]byte, error) {
 func (h *History) ReadRecord(key string) (r Record, err error) {
 	const query = `SELECT name, rank, body, crc FROM record WHERE name = $1`
 	var crc int64
-	err = forEachRow(h.DB(), query, []any{key}, []any{&r.Key, &r.Rank, &r.Body, &crc}, func() {})
+	err = h.read(query, []any{key}, []any{&r.Key, &r.Rank, &r.Body, &crc}, func() {})
 	if err != nil || r.Key == "" || crc == sqlite.Sum(r.Key, r.Rank, r.Body) {
 		return r, err
 	}

@@ -66,7 +66,7 @@ func (h *History) ReadSpans(
 	var start, measured int64
 	var body []byte
 
-	err := forEachRow(h.DB(), query, []any{service, from.UnixMilli(), to.UnixMilli()},
+	err := h.read(query, []any{service, from.UnixMilli(), to.UnixMilli()},
 		[]any{&start, &measured, &body}, func() {
 			days[start] = nil
 			var stored []storedSpan
@@ -94,7 +94,7 @@ func (h *History) ReadDigests(from, to time.Time) (map[int64]int64, error) {
 	const query = `SELECT start, sum(digest) FROM summary WHERE start >= $1 AND start < $2 GROUP BY start`
 	digests := map[int64]int64{}
 	var d dayDigest
-	err := forEachRow(h.DB(), query, []any{from.UnixMilli(), to.UnixMilli()}, []any{&d.Start, &d.Digest}, func() {
+	err := h.read(query, []any{from.UnixMilli(), to.UnixMilli()}, []any{&d.Start, &d.Digest}, func() {
 		digests[d.Start] = d.Digest
 	})
 	return digests, err

@@ -104,7 +104,7 @@ func withoutDeletedDays(tx *sql.Tx, rows []row, now time.Time) (kept []row, err 
 
 func (h *History) listDays(query string, args ...any) (days []dayOf, err error) {
 	var d dayOf
-	err = forEachRow(h.DB(), query, args, []any{&d.service, &d.start}, func() { days = append(days, d) })
+	err = h.read(query, args, []any{&d.service, &d.start}, func() { days = append(days, d) })
 	return days, err
 }
 
@@ -182,7 +182,7 @@ func (h *History) readSummaries(clause string, args []any, f func(summary)) (int
 	var body []byte
 	var crc int64
 	query := `SELECT service, start, body, crc FROM summary WHERE canaries > 0 AND ` + clause
-	err := forEachRow(h.DB(), query, args, []any{&d.service, &d.start, &body, &crc}, func() {
+	err := h.read(query, args, []any{&d.service, &d.start, &body, &crc}, func() {
 		var s summary
 		if crc != sqlite.Sum(body) || wire.Unmarshal(body, &s) != nil {
 			damaged = append(damaged, d)
