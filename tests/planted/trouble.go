@@ -94,9 +94,25 @@ var troubleBugs = []bug{
 	{
 		name:     "calm: news in a ping is not forwarded",
 		file:     "internal/cluster/node/messages.go",
-		old:      `_, matters := n.receiveReport(e, raw)`,
-		new:      `n.receiveReport(e, raw); matters := false`,
+		old:      `return added != noNews`,
+		new:      `return added != noNews && false`,
 		packages: "./internal/cluster/node",
 		run:      "^TestNewsInAPingIsForwarded$",
+	},
+	{
+		name:     "calm: a failure waits like good news",
+		file:     "internal/cluster/wire/state.go",
+		old:      `return !o.isOnTime()`,
+		new:      `return false`,
+		packages: "./internal/cluster/node",
+		run:      "^TestAFailureAmongGoodNewsIsJudgedAtOnce$",
+	},
+	{
+		name:     "calm: each arrival is judged at once",
+		file:     "internal/cluster/node/judge.go",
+		old:      `isSamePeriod && n.isCalm(now)`,
+		new:      `isSamePeriod && false`,
+		packages: "./internal/cluster/node",
+		run:      "^TestGoodNewsIsJudgedEveryFiveSeconds$",
 	},
 }

@@ -5,12 +5,15 @@
 package node_test
 
 import (
+	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"mailquorum/internal/cluster/mesh"
 	"mailquorum/internal/cluster/node"
+	"mailquorum/internal/cluster/wire"
+	"mailquorum/internal/decision/verdict"
 	"mailquorum/internal/decision/vote"
 	"mailquorum/internal/testing/wiretest"
 	"mailquorum/tests/fake/mailsim"
@@ -95,4 +98,63 @@ func TestTroubleEndsTheCalm(t *testing.T) {
 			}
 		}
 	})
+}
+
+// startBusyCluster starts three regions, and each of their reports has new test messages.
+func startBusyCluster(t *testing.T) *cluster {
+	regions := []string{"eu", "us", "ap"}
+	ro := wiretest.NewRoster([]string{"mail"}, regions...)
+	ro.Services[0].Interval = time.Second
+	c := startClusterOf(t, ro, regions)
+	time.Sleep(time.Minute)
+	for _, n := range c.nodes {
+		n.ReportNow()
+		time.Sleep(1700 * time.Millisecond)
+	}
+	return c
+}
+
+func TestGoodNewsIsJudgedEveryFiveSeconds(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := startBusyCluster(t).nodes[0]
+		results := map[*verdict.Result]bool{}
+		for range 600 {
+			time.Sleep(100 * time.Millisecond)
+			results[n.Judge()] = true
+		}
+		if len(results) != 12 && len(results) != 13 {
+			t.Errorf("a minute has %d judgements, want one in five seconds", len(results))
+		}
+	})
+}
+
+func TestAFailureAmongGoodNewsIsJudgedAtOnce(t *testing.T) {
+	hasFailure := func(b wire.Batch) bool {
+		return slices.ContainsFunc(b.Observations, func(o wire.Observation) bool { return o.Code != 0 })
+	}
+
+	for delay := range 5 {
+		synctest.Test(t, func(t *testing.T) {
+			c := startBusyCluster(t)
+			eu := c.nodes[0]
+			time.Sleep(time.Duration(delay) * time.Second)
+			if !eu.IsCalm() {
+				t.Fatal("eu is not calm while all mail arrives")
+			}
+
+			c.provider.Set(mailsim.Defer)
+			reportsFailure := func(n *node.Node) bool {
+				return slices.ContainsFunc(eu.Board().Entry(n.Name).State.Batches, hasFailure)
+			}
+			for began := time.Now(); !slices.ContainsFunc(c.nodes, reportsFailure); {
+				if time.Sleep(10 * time.Millisecond); time.Since(began) > time.Minute {
+					t.Fatal("no region reports a failure")
+				}
+			}
+			time.Sleep(eu.Roster.TallyPause())
+			if eu.Judge().IsCalm() {
+				t.Errorf("%d s into a period: eu has heard of a failure, and has not judged it", delay)
+			}
+		})
+	}
 }

@@ -15,16 +15,30 @@ func (n *Node) takeObservations(e *wire.Entry, age time.Duration) {
 	n.learnSetups(&e.State)
 }
 
-// noteReport follows a report that has replaced an earlier one on the board, which may be nil. It returns whether
-// the jobs should look at the verdicts again. The caller holds the lock.
-func (n *Node) noteReport(now time.Time, r *wire.NodeState, earlier *wire.Entry) (matters bool) {
+// news is what a report adds to the one before it.
+type news int
+
+const (
+	noNews     news = iota // all is calm, and it only shows that its sender is alive
+	goodNews               // all is calm, and more test messages are on time; the next periodic judgement takes them
+	urgentNews             // anything else: the jobs look at the verdicts again at once
+)
+
+// noteReport follows a report that has replaced an earlier one on the board, which may be nil. The caller holds the
+// lock.
+func (n *Node) noteReport(now time.Time, r *wire.NodeState, earlier *wire.Entry) news {
 	isSkewed := n.WallTime(now).Sub(time.UnixMilli(r.Wall)).Abs() > wire.MaxClockError
-	matters = !n.isCalm(now) || isSkewed || earlier == nil || !r.Repeats(earlier.State)
-	n.isStale = n.isStale || matters
-	return matters
+	switch {
+	case !n.isCalm(now) || isSkewed || earlier == nil || !r.HasOnlyGoodNews(earlier.State):
+		n.isStale = true
+		return urgentNews
+	case r.Batches != nil:
+		return goodNews
+	}
+	return noNews
 }
 
-// IsCalm reports whether all mail arrives everywhere, and no news has come since that was judged. A job that has
+// IsCalm reports whether all mail arrives everywhere, and only good news has come since that was judged. A job that has
 // nothing else to wait for may then do its periodic work every Timing.Report instead of every Timing.Tick.
 func (n *Node) IsCalm() bool {
 	n.mu.Lock()
@@ -61,6 +75,9 @@ const prunePeriod = 5 * time.Minute
 
 // Judge returns the verdicts on all services, from the observations that this node has now. Both jobs call
 // it, and share the work. With many services the result may be up to roster.Roster.TallyPause old.
+//
+// Each new observation has six hours of its whole group of domains judged again. So while all is calm, the node judges
+// only once in each Timing.Report of the clock, which is when the jobs do their periodic work.
 func (n *Node) Judge() *verdict.Result {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -68,7 +85,8 @@ func (n *Node) Judge() *verdict.Result {
 	now := time.Now()
 	age := now.Sub(n.judged)
 	isCurrent := age < n.Roster.TallyPause() || !n.isStale && age < n.Timing.Tick
-	if n.result != nil && isCurrent {
+	isSamePeriod := now.Truncate(n.Timing.Report).Equal(n.judged.Truncate(n.Timing.Report))
+	if n.result != nil && isCurrent || isSamePeriod && n.isCalm(now) {
 		return n.result
 	}
 

@@ -49,15 +49,15 @@ func (n *Node) Receive(raw []byte) (forward bool) {
 }
 
 // receiveRoutine handles a message that its sender claims to have sent to all nodes. It forwards all but a report
-// that does not matter, so that a thief cannot tell two coordinators different things.
+// without news, so that a thief cannot tell two coordinators different things.
 func (n *Node) receiveRoutine(raw []byte) (forward bool) {
 	e, err := wire.Parse(raw)
 	if err != nil || e.Kind != wire.KindNodeState {
 		return n.Receive(raw)
 	}
 
-	_, matters := n.receiveReport(e, raw)
-	return matters
+	_, added := n.receiveReport(e, raw)
+	return added != noNews
 }
 
 // markSeen remembers a message and reports whether it is new.
@@ -217,25 +217,26 @@ func (n *Node) sendReport(now time.Time) {
 	}
 
 	var raw []byte
-	var matters bool
-	seal := func(feed *observation.Feed) { raw, matters = n.sealReport(now, &r, feed) }
+	var added news
+	seal := func(feed *observation.Feed) { raw, added = n.sealReport(now, &r, feed) }
 	if i := slices.IndexFunc(n.jobs, func(j Job) bool { return j.UseFeed != nil }); i >= 0 {
 		n.jobs[i].UseFeed(seal)
 	} else {
 		seal(nil)
 	}
 
-	if !matters {
-		n.mesh.Load().SendRoutine(raw)
-		return
+	if added == urgentNews {
+		n.notifyReportHeard(now)
 	}
-	n.notifyReportHeard(now)
-	n.mesh.Load().Send(raw)
+	if added == noNews {
+		n.mesh.Load().SendRoutine(raw)
+	} else {
+		n.mesh.Load().Send(raw)
+	}
 }
 
-// sealReport numbers and signs this node's report, and puts it on the board. feed may be nil. matters is false
-// for a repetition while all is calm.
-func (n *Node) sealReport(now time.Time, r *wire.NodeState, feed *observation.Feed) (raw []byte, matters bool) {
+// sealReport numbers and signs this node's report, and puts it on the board. feed may be nil.
+func (n *Node) sealReport(now time.Time, r *wire.NodeState, feed *observation.Feed) (raw []byte, added news) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if boot, raised := n.board.RaiseBoot(now, n.boot); raised {
@@ -260,8 +261,8 @@ func (n *Node) sealReport(now time.Time, r *wire.NodeState, feed *observation.Fe
 	}
 
 	raw = r.Seal(n.Roster.Cluster, n.Name, n.Key)
-	matters = n.noteReport(now, r, n.board.Entry(n.Name))
+	added = n.noteReport(now, r, n.board.Entry(n.Name))
 	n.board.PutOwn(now, *r, raw)
 	n.takeObservations(&wire.Entry{Node: n.Self, State: *r, Received: now}, 0)
-	return raw, matters
+	return raw, added
 }

@@ -88,7 +88,7 @@ type Job struct {
 	NextBoot    func() (uint64, error) // counts this start in the job's database
 	Unwritable  func() bool            // whether the job's database cannot be written
 	Damaged     func() bool            // whether it was found damaged since the start
-	ReportHeard func(time.Time)        // called after each report, except repetitions while Node.IsCalm; must not block
+	ReportHeard func(time.Time)        // called after each report, except good news while Node.IsCalm; must not block
 	Handlers    map[wire.Kind]Handler  // for messages other than reports and bundles
 
 	FillReport func(time.Time, *wire.NodeState) // adds the job's own state to the node's; optional
@@ -117,7 +117,7 @@ type Node struct {
 	judge      *verdict.Judge
 	result     *verdict.Result // of the judge; nil before the first
 	judged     time.Time
-	isStale    bool // a report that matters has come since then
+	isStale    bool // a report with urgent news has come since then
 	pruned     time.Time
 	settingUp  []int // the services that Setups lists; a change replaces the slice
 	retained   wire.RetainedMessages

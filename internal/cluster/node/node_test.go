@@ -51,7 +51,11 @@ type cluster struct {
 }
 
 func startCluster(t *testing.T, regions ...string) *cluster {
-	c := &cluster{network: memnet.NewNetwork(), roster: wiretest.NewRoster([]string{"mail"}, regions...)}
+	return startClusterOf(t, wiretest.NewRoster([]string{"mail"}, regions...), regions)
+}
+
+func startClusterOf(t *testing.T, ro *roster.Roster, regions []string) *cluster {
+	c := &cluster{network: memnet.NewNetwork(), roster: ro}
 	c.roster.Nodes = nil
 	var users []mailsim.User
 	for _, name := range regions {

@@ -37,8 +37,8 @@ func newRefusals() refusals {
 	}
 }
 
-// receiveReport puts a report on the board. matters is false if it was refused, or is a repetition while all is calm.
-func (n *Node) receiveReport(e wire.Envelope, raw []byte) (isAccepted, matters bool) {
+// receiveReport puts a report on the board. One that is refused has no news.
+func (n *Node) receiveReport(e wire.Envelope, raw []byte) (isAccepted bool, added news) {
 	n.recordClaim(e)
 
 	now := time.Now()
@@ -47,7 +47,7 @@ func (n *Node) receiveReport(e wire.Envelope, raw []byte) (isAccepted, matters b
 	entry, err := n.board.Accept(now, e, raw)
 	switch err {
 	case nil:
-		matters = n.noteReport(now, &entry.State, earlier)
+		added = n.noteReport(now, &entry.State, earlier)
 		if age, isKnown := n.board.ReportAge(now, entry); isKnown && age <= n.Timing.Fresh && e.Node != n.Name {
 			n.takeObservations(entry, age)
 		}
@@ -68,10 +68,10 @@ func (n *Node) receiveReport(e wire.Envelope, raw []byte) (isAccepted, matters b
 	n.mu.Unlock()
 
 	n.CountMessage(err)
-	if matters {
+	if added == urgentNews {
 		n.notifyReportHeard(now)
 	}
-	return err == nil, matters
+	return err == nil, added
 }
 
 // hasKnownRoster reports whether a report names a roster of the newest bundle, or one before ours.

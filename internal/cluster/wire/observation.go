@@ -86,6 +86,16 @@ func MakeBatch(feed *observation.Feed, after uint64, wall func(time.Time) time.T
 	return b
 }
 
+// isOnTime reports whether a canary has arrived in time or still can, and nothing else is said about it.
+func (w Observation) isOnTime() bool {
+	plain := Observation{
+		ID: w.ID, Service: w.Service, Route: w.Route, Mailbox: w.Mailbox, IsContent: w.IsContent,
+		Sent: w.Sent, Known: w.Known, Latency: w.Latency, Overdue: w.Overdue, Outcome: w.Outcome,
+	}
+	isWell := w.Outcome == probes.Delivered || w.Outcome == probes.InFlight
+	return w == plain && isWell && max(w.Known, w.Latency) <= w.Overdue
+}
+
 func encodeObservation(o *observation.Observation, sent time.Time) Observation {
 	millis := func(d time.Duration) uint32 { return uint32(min(max(0, d.Milliseconds()), math.MaxUint32)) }
 	return Observation{

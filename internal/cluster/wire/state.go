@@ -160,6 +160,19 @@ func (r NodeState) Repeats(earlier NodeState) bool {
 	return reflect.DeepEqual(r, earlier)
 }
 
+// HasOnlyGoodNews reports whether all that r adds to an earlier report of its sender is test messages that have
+// arrived in time, or still can. That is also true of a report that adds nothing.
+func (r NodeState) HasOnlyGoodNews(earlier NodeState) bool {
+	for _, b := range r.Batches {
+		if slices.ContainsFunc(b.Observations, func(o Observation) bool { return !o.isOnTime() }) {
+			return false
+		}
+	}
+
+	r.Revision, r.Batches = earlier.Revision, nil
+	return r.Repeats(earlier)
+}
+
 // AbstentionTime returns AbstainsSince, or the zero time.
 func (r *NodeState) AbstentionTime() time.Time { return fromMillis(r.AbstainsSince) }
 

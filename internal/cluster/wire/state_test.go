@@ -102,3 +102,33 @@ func TestTheLargestReportFits(t *testing.T) {
 		t.Errorf("%d bytes, and %d fit", n, wire.MaxMessage)
 	}
 }
+
+func TestWhatIsGoodNews(t *testing.T) {
+	earlier := wire.NodeState{Boot: 1, Seq: 1, Revision: 1, Votes: []wire.Vote{{Opinion: vote.Up}}}
+	for name, c := range map[string]struct {
+		change func(*wire.NodeState, *wire.Observation)
+		isGood bool
+	}{
+		"an arrival":           {func(*wire.NodeState, *wire.Observation) {}, true},
+		"mail under way":       {func(_ *wire.NodeState, o *wire.Observation) { o.Outcome, o.Latency = probes.InFlight, 0 }, true},
+		"no mail":              {func(r *wire.NodeState, _ *wire.Observation) { r.Batches = nil }, true},
+		"overdue mail":         {func(_ *wire.NodeState, o *wire.Observation) { o.Outcome, o.Known = probes.InFlight, 10001 }, false},
+		"a late arrival":       {func(_ *wire.NodeState, o *wire.Observation) { o.Latency = 10001 }, false},
+		"junk":                 {func(_ *wire.NodeState, o *wire.Observation) { o.Outcome = probes.Junked }, false},
+		"a refusal after DATA": {func(_ *wire.NodeState, o *wire.Observation) { o.Outcome, o.Code = probes.InFlight, 451 }, false},
+		"a mailbox":            {func(_ *wire.NodeState, o *wire.Observation) { o.IsScan = true }, false},
+		"an excuse":            {func(_ *wire.NodeState, o *wire.Observation) { o.Excuse = "port" }, false},
+		"a new direction":      {func(_ *wire.NodeState, o *wire.Observation) { o.IsSetup = true }, false},
+		"an abstention":        {func(r *wire.NodeState, _ *wire.Observation) { r.Abstains = vote.BadResolver }, false},
+		"another vote":         {func(r *wire.NodeState, _ *wire.Observation) { r.Votes = []wire.Vote{{Opinion: vote.Down}} }, false},
+		"a restart":            {func(r *wire.NodeState, _ *wire.Observation) { r.Boot++ }, false},
+	} {
+		news := []wire.Observation{{ID: 1, Sent: 1, Known: 2000, Latency: 2000, Overdue: 10000, Outcome: probes.Delivered}}
+		r := earlier
+		r.Seq, r.Revision, r.Batches = 2, 2, []wire.Batch{{After: 1, Upto: 2, Observations: news}}
+		c.change(&r, &news[0])
+		if got := r.HasOnlyGoodNews(earlier); got != c.isGood {
+			t.Errorf("%s: HasOnlyGoodNews = %v", name, got)
+		}
+	}
+}
