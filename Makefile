@@ -183,7 +183,7 @@ CUTS ?= 1000
 powercut: ## check the journals after CUTS (1000) simulated power cuts, and fill the nodes' disks (Linux and root, for mounts); SEED=N repeats a run
 	$(GO) test -count=1 -timeout 0 -v -run '^(TestPowerCut|TestFullDisk)$$' ./tests/crash -cuts $(CUTS) -seed $(or $(SEED),0) -full
 
-bench: ## print the cost of 100 domains and of their pages (Linux; some minutes of CPU), then that of three idle hosts and of a test message, and the speed of each part
+bench: ## print the cost of 100 domains and of their pages, compare hosts with a past to those of the last release, and time each part (Linux; two hours and 10 GB of disk)
 	$(GO) test -count=1 -timeout 0 -v -run '^TestCost$$' ./tests/cluster -cost 100
 	$(GO) test -count=1 -timeout 0 -v -run '^TestCostOfPages$$' ./tests/cluster -cost 100
 	$(GO) test -count=1 -timeout 0 -v -run '^TestCostOfMetrics$$' ./tests/cluster -cost 100

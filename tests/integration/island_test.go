@@ -12,7 +12,6 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
-	"strconv"
 	"strings"
 	"sync"
 	"syscall"
@@ -26,38 +25,34 @@ import (
 	"mailquorum/tests/fake/mailsim"
 )
 
-// onIsland runs a benchmark's body in a copy of this process that has its own network and mounts, and reports
-// its metrics. That needs no root. flags are passed on to the copy.
-func onIsland(b *testing.B, body func(), flags ...string) {
-	const marker = "MAILQUORUM_TEST_ISLAND"
-	b.ReportMetric(0, "ns/op")
-	if os.Getenv(marker) != "" {
-		body()
-		return
-	}
+// isOnIsland reports whether this process is the copy that runOnIsland has started.
+func isOnIsland() bool { return os.Getenv("MAILQUORUM_TEST_ISLAND") != "" }
 
+// runOnIsland runs the calling benchmark again, in a copy of this process that has its own network and mounts. It prints
+// the tables that the copy has printed. That needs no root. flags are passed on to the copy.
+func runOnIsland(b *testing.B, flags ...string) {
+	b.ReportMetric(0, "ns/op")
 	only := "^" + strings.ReplaceAll(b.Name(), "/", "$/^") + "$"
 	cmd := exec.Command(os.Args[0], append(flags, "-test.run=^$", "-test.benchtime=1x", "-test.bench="+only)...)
-	cmd.Env = append(os.Environ(), marker+"=1", "NO_PROXY=*")
-	cmd.SysProcAttr = &syscall.SysProcAttr{
-		Cloneflags:  syscall.CLONE_NEWUSER | syscall.CLONE_NEWNET | syscall.CLONE_NEWNS,
-		UidMappings: []syscall.SysProcIDMap{{HostID: os.Getuid(), Size: 1}},
-		GidMappings: []syscall.SysProcIDMap{{HostID: os.Getgid(), Size: 1}},
-		Pdeathsig:   syscall.SIGKILL,
+	cmd.Env = append(os.Environ(), "MAILQUORUM_TEST_ISLAND=1", "NO_PROXY=*")
+	cmd.SysProcAttr = &syscall.SysProcAttr{Unshareflags: syscall.CLONE_NEWNET | syscall.CLONE_NEWNS, Pdeathsig: syscall.SIGKILL}
+	if os.Geteuid() != 0 {
+		cmd.SysProcAttr = &syscall.SysProcAttr{
+			Cloneflags:  syscall.CLONE_NEWUSER | syscall.CLONE_NEWNET | syscall.CLONE_NEWNS,
+			UidMappings: []syscall.SysProcIDMap{{HostID: os.Getuid(), Size: 1}},
+			GidMappings: []syscall.SysProcIDMap{{HostID: os.Getgid(), Size: 1}},
+			Pdeathsig:   syscall.SIGKILL,
+		}
 	}
 
 	out, err := cmd.CombinedOutput()
 	if cmd.ProcessState == nil {
-		b.Skipf("this system allows no user namespaces: %v", err)
+		b.Skipf("this system allows no namespaces: %v", err)
 	}
 	if err != nil || bytes.Contains(out, []byte("--- FAIL")) {
 		b.Fatalf("%v\n%s", err, out)
 	}
-	for _, metric := range regexp.MustCompile(`\t *([\d.]+) (\S+)`).FindAllStringSubmatch(string(out), -1) {
-		value, err := strconv.ParseFloat(metric[1], 64)
-		noError(b, err)
-		b.ReportMetric(value, metric[2])
-	}
+	fmt.Printf("\n%s\n", bytes.Join(regexp.MustCompile(`(?m)\|.*\n`).FindAll(out, -1), nil))
 }
 
 // island is a small internet on loopback: resolvers, a tenant behind a gateway, and two outside providers. They
@@ -65,7 +60,6 @@ func onIsland(b *testing.B, body func(), flags ...string) {
 type island struct {
 	ca    *mailsim.CA
 	zones map[string]mockdns.Zone
-	peers meter
 }
 
 const islandPassword = "password"
@@ -75,7 +69,7 @@ var (
 	resolvers = []string{"127.0.3.1", "127.0.3.2", "127.0.3.3"}
 )
 
-// customers returns the names of the tenant's users. Each has the domain NAME.test.
+// customers returns the names of the tenant's customers. Each has the domain NAME.test.
 func customers(n int) (names []string) {
 	for i := range n {
 		names = append(names, fmt.Sprint("c", i+1))
@@ -83,33 +77,38 @@ func customers(n int) (names []string) {
 	return names
 }
 
-// startIsland starts the servers, and makes the programs that this process starts use and trust them. Call
-// it only within onIsland.
-func startIsland(b *testing.B, domains int) *island {
+// startIsland starts the servers, and makes the programs that this process starts use and trust them. Each monitor has
+// accounts of its own: MONITOR at each outside provider, and MONITOR-CUSTOMER at each customer. Call it only if
+// isOnIsland.
+func startIsland(b *testing.B, domains int, monitors ...string) {
 	raiseLoopback(b)
 	ca, err := mailsim.NewCA()
 	noError(b, err)
 	w := &island{ca: ca, zones: map[string]mockdns.Zone{".": {NS: []net.NS{{Host: "a.root-servers.net."}}}}}
 
-	var users []mailsim.User
+	var users, outsideUsers []mailsim.User
+	for _, monitor := range monitors {
+		outsideUsers = append(outsideUsers, mailsim.User{Name: monitor, Password: islandPassword})
+		for _, name := range customers(domains) {
+			users = append(users, mailsim.User{Name: monitor + "-" + name, Password: islandPassword})
+		}
+	}
+
 	var aliases []string
 	for _, name := range customers(domains) {
-		users = append(users, mailsim.User{Name: name, Password: islandPassword})
 		aliases = append(aliases, name+".test")
 		w.zones[name+".test."] = mockdns.Zone{MX: []net.MX{{Host: "mail.gateway.test."}}}
 	}
 	w.startProvider(b, "127.0.1.1", mailsim.ProviderConfig{Domain: "tenant.test", Aliases: aliases, Users: users, Relay: &mailsim.Relay{}})
 	w.startProvider(b, "127.0.1.2", mailsim.ProviderConfig{Domain: "gateway.test", Aliases: aliases, Relay: &mailsim.Relay{Backend: "mail.tenant.test"}})
 	for i, name := range outsiders {
-		canary := []mailsim.User{{Name: "canary", Password: islandPassword}}
-		w.startProvider(b, fmt.Sprint("127.0.1.", 3+i), mailsim.ProviderConfig{Domain: name + ".test", Users: canary, Relay: &mailsim.Relay{}})
+		w.startProvider(b, fmt.Sprint("127.0.1.", 3+i), mailsim.ProviderConfig{Domain: name + ".test", Users: outsideUsers, Relay: &mailsim.Relay{}})
 	}
 	w.startResolvers(b)
 
 	roots := filepath.Join(b.TempDir(), "ca.pem")
 	noError(b, os.WriteFile(roots, ca.CertPEM(), 0o600))
 	b.Setenv("SSL_CERT_FILE", roots)
-	return w
 }
 
 func raiseLoopback(b *testing.B) {

@@ -140,6 +140,39 @@ func build(t testing.TB, dir string) string {
 	return path
 }
 
+// mustRun runs a command to its end, wants it to succeed, and returns all its output.
+func mustRun(t testing.TB, cmd *exec.Cmd) string {
+	t.Helper()
+	out, err := cmd.CombinedOutput()
+	if err != nil {
+		t.Fatalf("%s: %v\n%s", cmd, err, out)
+	}
+	return string(out)
+}
+
+func getFile(t testing.TB, path string) string {
+	t.Helper()
+	b, err := os.ReadFile(path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return string(b)
+}
+
+// The last release, and its commit.
+const (
+	lastVersion = "0.6.0"
+	lastRelease = "45d0829d956db9a37290bfb5df0fb4b5fc48cd36"
+)
+
+// checkOutLastRelease returns a directory with the source of the last release. It needs the repository's history.
+func checkOutLastRelease(t testing.TB) string {
+	source := t.TempDir()
+	mustRun(t, exec.Command("git", "clone", "--quiet", "../..", source))
+	mustRun(t, exec.Command("git", "-C", source, "checkout", "--quiet", lastRelease))
+	return source
+}
+
 // given are the ports already assigned to this process's tests.
 var given sync.Map
 

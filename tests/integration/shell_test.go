@@ -3,7 +3,6 @@
 package integration
 
 import (
-	"os"
 	"os/exec"
 	"strings"
 	"syscall"
@@ -41,16 +40,6 @@ func describeError(err error) string {
 	return err.Error()
 }
 
-// mustRun runs a command to its end, wants it to succeed, and returns all its output.
-func mustRun(t testing.TB, cmd *exec.Cmd) string {
-	t.Helper()
-	out, err := cmd.CombinedOutput()
-	if err != nil {
-		t.Fatalf("%s: %v\n%s", cmd, err, out)
-	}
-	return string(out)
-}
-
 // withInput gives a command its standard input.
 func withInput(cmd *exec.Cmd, input string) *exec.Cmd {
 	cmd.Stdin = strings.NewReader(input)
@@ -77,15 +66,6 @@ func runAtEnd(t testing.TB, cmd *exec.Cmd) {
 			t.Errorf("%s: %v", cmd, err)
 		}
 	})
-}
-
-func getFile(t *testing.T, path string) string {
-	t.Helper()
-	b, err := os.ReadFile(path)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return string(b)
 }
 
 // putFile writes a file and its directories. Another process does that, because a child started

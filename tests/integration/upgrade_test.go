@@ -4,36 +4,33 @@ package integration
 
 import (
 	"fmt"
-	"os/exec"
+	"slices"
+	"strings"
 	"testing"
 	"time"
 
+	"mailquorum/coordinator/health"
 	"mailquorum/internal/api"
 	"mailquorum/internal/decision/vote"
+	"mailquorum/tests/fake/pagersim"
 )
 
-// The last release, and its commit. Between releases the source has the same version, so its package gets another.
-const (
-	lastVersion = "0.6.0"
-	lastRelease = "45d0829d956db9a37290bfb5df0fb4b5fc48cd36"
-	nextVersion = lastVersion + "+next"
-)
+// nextVersion is that of the new package. Between releases, the source has the same version as the last release.
+const nextVersion = lastVersion + "+next"
 
 // TestUpgradeFromTheLastRelease upgrades three hosts, one at a time, from the real package of the last release, under
 // systemd and with the default timing. Whenever mail stops, that must give one alert and one resolve. It needs the
 // repository's history.
 func TestUpgradeFromTheLastRelease(t *testing.T) {
 	t.Parallel()
-	source := t.TempDir()
-	mustRun(t, exec.Command("git", "clone", "--quiet", "../..", source))
-	mustRun(t, exec.Command("git", "-C", source, "checkout", "--quiet", lastRelease))
-	old := buildPackageFrom(t, source, lastVersion, "deb")
+	old := buildPackageFrom(t, checkOutLastRelease(t), lastVersion, "deb")
 	current := buildPackage(t, nextVersion, "deb")
 
-	for name, order := range map[string]upgradeOrder{
-		"during an alert":           {during: []int{0, 1, 2}},
-		"a stop with one new host":  {before: []int{0}, after: []int{1, 2}},
-		"a stop with two new hosts": {before: []int{2, 1}, after: []int{0}},
+	for name, story := range map[string]func(n *newcomer, deb string){
+		"during an alert":           upgradeOrder{during: []int{0, 1, 2}}.play,
+		"a stop with one new host":  upgradeOrder{before: []int{0}, after: []int{1, 2}}.play,
+		"a stop with two new hosts": upgradeOrder{before: []int{2, 1}, after: []int{0}}.play,
+		"during a backlog":          (*newcomer).playUpgradeInABacklog,
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -42,7 +39,7 @@ func TestUpgradeFromTheLastRelease(t *testing.T) {
 			n.first = n.hosts[0]
 			n.setUpFirstHost(old)
 			n.addRegions()
-			n.playUpgrade(current, order)
+			story(n, current)
 		})
 	}
 }
@@ -50,7 +47,7 @@ func TestUpgradeFromTheLastRelease(t *testing.T) {
 // upgradeOrder lists the hosts that are upgraded before mail stops, while the alert is open, and after its resolve.
 type upgradeOrder struct{ before, during, after []int }
 
-func (n *newcomer) playUpgrade(deb string, order upgradeOrder) {
+func (order upgradeOrder) play(n *newcomer, deb string) {
 	n.upgrade(deb, order.before, vote.Up)
 
 	n.set("tenant", "hold")
@@ -85,6 +82,40 @@ func (n *newcomer) playUpgrade(deb string, order upgradeOrder) {
 	}
 	n.first.show("mailquorum report incident " + firstOutage)
 	awaitOneAlert(n.T, n.realAlerts, resolved)
+}
+
+// playUpgradeInABacklog lets new mail flow again while the held mail stays in the queue. One host is upgraded while the
+// alert waits for that mail, and the others while the backlog's ticket is open.
+func (n *newcomer) playUpgradeInABacklog(deb string) {
+	n.edit("  page: [on-call]\n", "  page: [on-call]\n  ticket: [on-call]\n")
+	n.first.show("mailquorum apply")
+	isTicket := func(a pagersim.Incident) bool { return strings.Contains(a.Key, "/"+string(health.Backlog)+"/") }
+	alerts := func() []pagersim.Incident { return slices.DeleteFunc(n.realAlerts(), isTicket) }
+	tickets := func() []pagersim.Incident {
+		return slices.DeleteFunc(n.realAlerts(), func(a pagersim.Incident) bool { return !isTicket(a) })
+	}
+
+	n.set("tenant", "hold")
+	awaitOneAlert(n.T, alerts, open)
+	n.set("tenant", "normal")
+	n.upgrade(deb, []int{0}, vote.Up)
+	awaitOneAlert(n.T, alerts, resolved)
+	awaitOneAlertOf(n.T, tickets, health.Backlog, open)
+
+	n.upgrade(deb, []int{1, 2}, vote.Up)
+	if all := tickets(); len(all) != 1 || !all[0].Open() {
+		n.Fatalf("want one ticket that stays open while the mail is held: %+v", all)
+	}
+	missing := n.awaitCountedIncident(n.first).Mail.NotArrived()
+
+	n.set("tenant", "release")
+	awaitOneAlertOf(n.T, tickets, health.Backlog, resolved)
+	awaitOneAlert(n.T, alerts, resolved)
+	for _, h := range n.hosts {
+		if m := n.awaitCountedIncident(h).Mail; missing < 2 || m.Delayed < missing || m.NotArrived()+m.Lost > 0 {
+			n.Errorf("%s counts %+v, want the %d messages that were missing to be late", h.name, m, missing)
+		}
+	}
 }
 
 // upgrade installs a package on some hosts in turn. After each, every host must count the votes of all three.
