@@ -46,7 +46,7 @@ groups:
         annotations:
           summary: "The monitor cannot test {{ $labels.service }}"
           description: Too few regions can vote. An outage would go unnoticed.
-          runbook_url: file:///usr/share/doc/mailquorum/RUNBOOK.md#blind
+          runbook_url: file:///usr/share/doc/mailquorum/RUNBOOK.md#the-monitor-cannot-test
 
       - alert: MailquorumAccount
         expr: max by (job, domain, direction, service, region) (mailquorum_account_refused) == 1
@@ -99,7 +99,7 @@ groups:
         annotations:
           summary: "A notification cannot be delivered"
           description: A destination has not accepted it for five minutes. Call the on-call person yourself.
-          runbook_url: file:///usr/share/doc/mailquorum/RUNBOOK.md#page-waits
+          runbook_url: file:///usr/share/doc/mailquorum/RUNBOOK.md#an-alert-was-not-delivered
 
       - alert: MailquorumDatabaseUnwritable
         expr: max by (job, instance) (mailquorum_database_unwritable > 0 or increase(mailquorum_database_write_errors_total[5m]) > 0)
@@ -109,7 +109,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} cannot write its database"
           description: The node works from memory. Repair the disk before you restart it.
-          runbook_url: file:///usr/share/doc/mailquorum/RUNBOOK.md#unjournaled
+          runbook_url: file:///usr/share/doc/mailquorum/RUNBOOK.md#trouble-with-a-database
 
       - alert: MailquorumDatabaseDamaged
         expr: max by (job, instance) (mailquorum_database_damaged) == 1
@@ -118,7 +118,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has replaced a damaged database"
           description: Its disk may be failing.
-          runbook_url: file:///usr/share/doc/mailquorum/RUNBOOK.md#journal-damaged
+          runbook_url: file:///usr/share/doc/mailquorum/RUNBOOK.md#trouble-with-a-database
 
       - alert: MailquorumReloadFailed
         expr: max by (job, instance) (mailquorum_config_reload_failed) == 1

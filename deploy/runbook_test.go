@@ -10,6 +10,7 @@ import (
 	"mailquorum/coordinator/incident"
 	"mailquorum/internal/api"
 	"mailquorum/internal/decision/vote"
+	"mailquorum/internal/wording"
 )
 
 // TestRunbookHasASection: the runbook covers every notification, and explains every reason that a
@@ -32,12 +33,12 @@ func TestRunbookHasASection(t *testing.T) {
 		levels = append(levels, kind.Level())
 	}
 	for _, subject := range levels {
-		if !strings.Contains(sections[strings.ReplaceAll(string(subject), "-", " ")], "\nDo") {
+		if !strings.Contains(sections[wording.RunbookSection(string(subject))], "\nDo") {
 			t.Errorf("no section on %q that says what to do", subject)
 		}
 	}
 	for _, kind := range health.Kinds() {
-		if !strings.Contains(sections[strings.ReplaceAll(string(kind), "-", " ")], "\nDo") {
+		if !strings.Contains(sections[wording.RunbookSection(string(kind))], "\nDo") {
 			t.Errorf("no section on the ticket %q that says what to do", kind)
 		}
 	}

@@ -64,7 +64,6 @@ var identifier = regexp.MustCompile(strings.Join([]string{
 	`"[\w-]+"`,                       // a key or a constant in JSON
 	`(?m:^\| .mailquorum_.*\| )`,     // the labels of a metric
 	`X-Mailquorum-\w+|(?m:^Canary:)`, // where a test message carries its tag
-	`(?m:^## Blind$)`,                // the section of the runbook to which alerts of the class blind link
 	`^Canary mail$`,                  // a subject, by which test messages of earlier releases are recognized too
 }, "|"))
 

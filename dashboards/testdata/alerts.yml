@@ -92,7 +92,7 @@ tests:
             exp_annotations:
               summary: "The monitor cannot test mx"
               description: Too few regions can vote. An outage would go unnoticed.
-              runbook_url: file:///usr/share/doc/mailquorum/RUNBOOK.md#blind
+              runbook_url: file:///usr/share/doc/mailquorum/RUNBOOK.md#the-monitor-cannot-test
       - {eval_time: 15m, alertname: MailquorumBlind, exp_alerts: []}
 
   - name: a node that is cut off blinds nobody else
@@ -162,7 +162,7 @@ tests:
             exp_annotations:
               summary: "A notification cannot be delivered"
               description: A destination has not accepted it for five minutes. Call the on-call person yourself.
-              runbook_url: file:///usr/share/doc/mailquorum/RUNBOOK.md#page-waits
+              runbook_url: file:///usr/share/doc/mailquorum/RUNBOOK.md#an-alert-was-not-delivered
       - {eval_time: 10m, alertname: MailquorumNotificationWaits, exp_alerts: []}
 
   - name: a disk is full, then refuses one write, and another is damaged
@@ -180,7 +180,7 @@ tests:
             exp_annotations:
               summary: "eu cannot write its database"
               description: The node works from memory. Repair the disk before you restart it.
-              runbook_url: file:///usr/share/doc/mailquorum/RUNBOOK.md#unjournaled
+              runbook_url: file:///usr/share/doc/mailquorum/RUNBOOK.md#trouble-with-a-database
       - {eval_time: 6m, alertname: MailquorumDatabaseUnwritable, exp_alerts: []}
       - {eval_time: 12m, alertname: MailquorumDatabaseUnwritable, exp_alerts: *unjournaled}
       - {eval_time: 0m, alertname: MailquorumDatabaseDamaged, exp_alerts: []}
@@ -191,7 +191,7 @@ tests:
             exp_annotations:
               summary: "us has replaced a damaged database"
               description: Its disk may be failing.
-              runbook_url: file:///usr/share/doc/mailquorum/RUNBOOK.md#journal-damaged
+              runbook_url: file:///usr/share/doc/mailquorum/RUNBOOK.md#trouble-with-a-database
       - {eval_time: 6m, alertname: MailquorumDatabaseDamaged, exp_alerts: []}
 
   - name: one host refuses a version for ten minutes, another for two

@@ -50,8 +50,8 @@ type HTTP struct {
 
 // Links are http:// or https:// URLs that help the person on call.
 type Links struct {
-	// Runbook is the URL of your copy of deploy/RUNBOOK.md. The coordinator adds the kind
-	// of incident as an anchor, such as #outage. Default: the one that it serves below http.url.
+	// Runbook is the URL of your copy of deploy/RUNBOOK.md. The coordinator adds the anchor
+	// of the section, such as #outage. Default: the one that it serves below http.url.
 	Runbook string `yaml:"runbook,omitempty"`
 
 	// Grafana is the URL of the dashboard dashboards/service.json, which ends in

@@ -250,3 +250,17 @@ func (c Contacts) supportOf(providers ...roster.Provider) string {
 func SentLate(age time.Duration) string {
 	return fmt.Sprintf("This was first raised %s ago, and is still open.", duration.Format(age, duration.Words))
 }
+
+// RunbookSection returns the heading of the runbook's section on a class of alerts or tickets, in lower case. Most
+// sections are named after their class.
+func RunbookSection(class string) string {
+	switch class {
+	case "blind":
+		return "the monitor cannot test"
+	case "page-waits":
+		return "an alert was not delivered"
+	case "unjournaled":
+		return "trouble with a database"
+	}
+	return strings.ReplaceAll(class, "-", " ")
+}
