@@ -24,7 +24,7 @@ func (a *Agent) counter(name string, labels ...string) *metrics.Counter {
 }
 
 // serviceLabels returns the values of the labels service, domain and direction. Messages with an attachment, and those
-// that bypass the gateway, are no part of their direction's figures, so each of these kinds has a direction of its own.
+// that bypass the gateway, are left out of their direction's figures, so each of these kinds has its own direction.
 func (r *route) serviceLabels() []string {
 	s := r.service()
 	labels := telemetry.ServiceLabels(r.Service, s.Path)
@@ -130,7 +130,7 @@ func (r *route) collectGauges(set telemetry.SetGauge) {
 	set("mailquorum_canaries_pending", float64(n), labels...)
 
 	last := ask(r.agent.state, func(*region.Region) latest { return r.latest })
-	unread := r.mailbox.status().Failure // servers drop connections all the time, which is no failure
+	unread := r.mailbox.status().Failure // servers drop connections all the time, so that does not count
 	hasFailed := last.hasFailed || !unread.IsZero() && time.Since(unread.Since) > r.agent.timing.Overdue
 	if hasFailed || !last.arrived.IsZero() {
 		set.Bool("mailquorum_route_up", !hasFailed, labels...)

@@ -78,8 +78,8 @@ func (s *selfCheck) failsAlone(to *server) bool {
 	return a != nil && isClosed(a.done) && !a.hasAnswer
 }
 
-// choosePeers returns one server each of some other companies than that of the one that has failed. A firewall is most
-// likely to stop those on the same port too, and then those of the same use, so they come first.
+// choosePeers returns servers to compare with a server that has failed: one from each of a few other companies. Servers
+// on the same port come first, and then those with the same use, because a firewall is most likely to block them too.
 func (s *selfCheck) choosePeers(failed *server) (peers []*server) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

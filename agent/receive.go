@@ -353,8 +353,8 @@ func (m *mailbox) recordClosedPort(err *probes.Error) {
 	m.recordAbsence(now, time.Time{})
 }
 
-// recordFolderFailure records that one folder cannot be read. That is no evidence: canaries still
-// arrive in the others.
+// recordFolderFailure records that one folder cannot be read. That does not count against the provider, because
+// canaries still arrive in the other folders.
 func (m *mailbox) recordFolderFailure(folder string, err *probes.Error) {
 	a := m.agent
 	a.counter("mailquorum_mailbox_errors_total", m.name, err.Outcome.String()).Inc()

@@ -120,7 +120,7 @@ type portReport struct {
 }
 
 // checkDomain writes what the DNS tells about a domain, which ports this host can reach, and what init needs.
-// It blocks for at most 10 s. A closed port is no error.
+// It blocks for at most 10 s. It does not return an error for a closed port.
 func checkDomain(cmd *cobra.Command, name, output string) error {
 	domain, err := providers.Survey(cmd.Context(), resolver(), name)
 	if err != nil {

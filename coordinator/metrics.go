@@ -94,7 +94,7 @@ func collectFigures(set telemetry.SetGauge, f api.ServiceFigures) {
 const (
 	maxAgeOfFigures = 15 * time.Minute // older ones are left out
 
-	// After so many minutes they are read again. The last minute leaves time for the next scrape.
+	// The figures are read again after this many minutes. The last minute leaves time for the next scrape.
 	refreshCalm      = 14
 	refreshInTrouble = 2
 )

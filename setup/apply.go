@@ -72,7 +72,7 @@ type signer struct {
 }
 
 // Apply brings the draft of a file with regions to all hosts, and admits those that have joined. It
-// blocks for at most Wait at each of three steps. A region that does not follow is no error: see
+// blocks for at most Wait at each of three steps. It returns no error if a region does not follow: see
 // Result.IsComplete. The error may wrap ErrUnreachable.
 func (h Host) Apply(ctx context.Context, d *Draft, o Options) (Result, error) {
 	s, err := h.newSigner(d, o)

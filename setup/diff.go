@@ -18,7 +18,7 @@ import (
 	"mailquorum/internal/secret"
 )
 
-// Previous is a version with the secrets that its signer can read. The zero value is no version.
+// Previous is a version with the secrets that its signer can read. The zero value means that there is none.
 type Previous struct {
 	bundle  *bundle.Bundle
 	secrets bundle.Secrets

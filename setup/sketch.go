@@ -206,7 +206,8 @@ type SketchToken struct {
 	Name   string // of the account's secret
 }
 
-// Lock returns no saved token, because each check starts from the sketch's newest.
+// Lock makes the checks of one sketch refresh their tokens one at a time. saved is always empty, because each check
+// has already read the newest token from the sketch.
 func (t SketchToken) Lock(context.Context) (saved secret.Secret, unlock func(), err error) {
 	t.Sketch.rotating.Lock()
 	return saved, t.Sketch.rotating.Unlock, nil

@@ -146,7 +146,7 @@ func (o *Observer) judgeScan(seen *observation.Observation) {
 	}
 }
 
-// recordID returns the journal's ID for an entry that is no canary, such as a failed scan. key must be unique in the
+// recordID returns the journal's ID for an entry other than a canary, such as a failed scan. key must be unique in the
 // region.
 func (o *Observer) recordID(key uint64) probes.ID {
 	id := sha256.Sum256(fmt.Append(nil, o.roster.Regions[o.region].Name, " ", key))

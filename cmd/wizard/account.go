@@ -49,7 +49,7 @@ func (a *AccountFlags) AddFlags(f *pflag.FlagSet) {
 	f.StringVar(&a.serverName, "server-name", "", "`NAME` in the servers' certificates; default: their hosts")
 	f.StringVar(&a.smtpTLS, "smtp-tls", "",
 		"TLS `MODE` of --smtp: implicit, starttls, or plain for a server on this machine; default: one of the first two")
-	f.StringVar(&a.imapTLS, "imap-tls", "", "TLS `MODE` of --imap, likewise")
+	f.StringVar(&a.imapTLS, "imap-tls", "", "TLS `MODE` of --imap: implicit, starttls or plain")
 
 	o := &a.oauth
 	f.StringVar(&o.method, "method", "",
@@ -128,7 +128,7 @@ func AskAccount(cmd *Console, s *setup.Sketch, name string, flags AccountFlags) 
 	}
 }
 
-// askAccount adds a mailbox to a sketch, and returns the flags with the answers that are no secrets.
+// askAccount adds a mailbox to a sketch, and returns the flags with the answers, except for secrets.
 func askAccount(cmd *Console, s *setup.Sketch, name string, flags, earlier AccountFlags) (AccountFlags, error) {
 	w := &accountWizard{cmd: cmd, flags: flags, earlier: earlier, name: name, sketch: s}
 	err := w.askUser()

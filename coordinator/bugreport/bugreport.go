@@ -37,7 +37,7 @@ type Facts struct {
 	File          *config.File     // the one that runs now
 	Changes       []time.Time      // when the configuration changed
 	Services      []roster.Service // also those of earlier configurations, the newest first
-	Regions       []Region         // likewise
+	Regions       []Region         // also those of earlier configurations
 	Incidents     []api.Incident
 	Notifications []Notification
 	Silences      []api.Remark // with the maintenance

@@ -21,7 +21,7 @@ const (
 	maxRedirects = 3
 )
 
-// ErrNotGranted means that a tenant does not let us read its service health. That is no fault.
+// ErrNotGranted means that a tenant does not let us read its service health. That is not shown as a fault.
 var ErrNotGranted = errors.New("ServiceHealth.Read.All is not granted")
 
 // errThrottled makes the next reading wait for longer.

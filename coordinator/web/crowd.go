@@ -35,7 +35,7 @@ const (
 	maxDocuments = 512
 )
 
-// PublicHandler serves only the public views: that of all domains at /, and that of each below /domains/NAME/.
+// PublicHandler serves only the public views: the view of all domains at /, and each domain's at /domains/NAME/.
 // Its links are relative, so a proxy may put it, or one domain's view, under any path. Unlike the public view of
 // Handler, other sites may frame and fetch it.
 func PublicHandler(source Source, opt Options) http.Handler {

@@ -289,7 +289,7 @@ func (c checker) planPaces() {
 	}
 }
 
-// roundInterval returns the shortest round interval that gives no more than so many canaries a day.
+// roundInterval returns the shortest round interval that stays within a number of canaries a day.
 func roundInterval(perDay float64) time.Duration {
 	const longest = 365 * roster.Day
 	exact := time.Duration(min(float64(roster.Day)/perDay, float64(longest)))

@@ -90,7 +90,7 @@ func (c checker) checkRegions() {
 
 		hasJob[g.Jobs] = true
 		if c.hasFailed(at+".address") || c.hasFailed(at+".jobs") {
-			hasJob[roster.Both] = true // it may have been meant to
+			hasJob[roster.Both] = true // the value is invalid: assume both jobs, to avoid a second error
 		}
 	}
 

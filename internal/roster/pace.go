@@ -57,7 +57,7 @@ func (s Service) ListVariants(route int) []Variant {
 	return variants
 }
 
-// SlowOf returns Slow for plain mail. For content canaries it returns their deadline, since a slow sandbox is no fault.
+// SlowOf returns Slow for plain mail. For content canaries it returns their deadline, since sandboxes may be slow.
 func (s Service) SlowOf(v Variant, t Timing) time.Duration {
 	if v.IsContent {
 		return max(t.Deadline, t.Sandbox)

@@ -27,7 +27,7 @@ CREATE TABLE version (id INTEGER PRIMARY KEY, value INTEGER NOT NULL, crc INTEGE
 // used again, so that such a database is refused, and not mistaken for a damaged one.
 const retiredVersions = 2
 
-// VersionAfter returns the version of a database that has had so many steps.
+// VersionAfter returns the version of a database after the given number of steps.
 func VersionAfter(steps int) int { return retiredVersions + steps }
 
 // StepsDone returns how many steps a database of that version has had. A new database has version 0.

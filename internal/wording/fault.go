@@ -130,7 +130,7 @@ func (f MailFault) Symptom() string {
 	return strings.Join(append([]string{"mail " + f.explained()}, f.observed()...), "; ")
 }
 
-// InferredSymptom is Symptom for a domain that was not tested, because the fault showed in so many others.
+// InferredSymptom is Symptom for a domain that was not tested, because the fault showed in several others.
 func (f MailFault) InferredSymptom(tested int) string {
 	where := onlyIf(f.Suspects != nil, " at "+FormatProviders(f.Suspects))
 	return fmt.Sprintf("inferred, because mail %s%s for all %s that were tested",

@@ -61,7 +61,7 @@ func Percentage(percent float64) string {
 }
 
 // DeliveredShare returns the share of the scheduled test messages that arrived, and the count behind it. Those that may
-// still be on their way are no part of it.
+// still be on their way are left out.
 func DeliveredShare(m api.Mail) (share, count string) {
 	delivered := m.OnTime + m.Delayed
 	settled := m.Counted() - m.Awaited

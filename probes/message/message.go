@@ -94,7 +94,7 @@ func (m Message) buildHeader(bodySize int) []byte {
 const idPrefix = "mq"
 
 // ID returns the Message-ID, in angle brackets: "<mq", the canary's identifier, "@" and the sender's domain. Reports
-// quote it for a message trace, so unlike the tag it is no secret, and proves nothing.
+// quote it for a message trace, so unlike the tag it is not secret, and proves nothing.
 func (m Message) ID() string {
 	_, domain, _ := strings.Cut(m.From, "@")
 	return "<" + idPrefix + m.Canary.ID.String() + "@" + domain + ">"

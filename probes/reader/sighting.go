@@ -15,7 +15,7 @@ type Sighting struct {
 	Sent       bool   // Folder holds sent mail: this is a copy, not an arrival
 
 	UID         uint32    // RFC 9051 section 2.3.1.1
-	UIDValidity uint32    // likewise
+	UIDValidity uint32    // RFC 9051 section 2.3.1.1
 	Internal    time.Time // INTERNALDATE: the server's clock; zero unless it is plausible
 	At          time.Time // when the server announced it: our clock, with a monotonic reading
 	Absent      time.Time // when a poll last showed that it was not there; zero if none has

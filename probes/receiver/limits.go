@@ -43,7 +43,7 @@ var errTooMuch = errors.New("too many commands or bytes")
 type port struct {
 	net.Listener
 	reportTrouble   func(error)            // must not block
-	reportHandshake func(HandshakeFailure) // likewise
+	reportHandshake func(HandshakeFailure) // must not block
 
 	mu    sync.Mutex
 	conns []*conn               // oldest first

@@ -66,7 +66,7 @@ func mayBecomeLink(match string) bool {
 
 	labels := strings.Split(match, ".")
 	for _, label := range labels[1:] { // a service may end the link before the last label
-		label, _ = idna.ToASCII(label) // after an error it is no top-level domain
+		label, _ = idna.ToASCII(label) // an invalid label matches no top-level domain
 		if _, isTopLevelDomain := publicsuffix.PublicSuffix("name." + label); isTopLevelDomain {
 			return true
 		}

@@ -33,7 +33,7 @@ const maxAnswer = 64 << 10
 // Config is where to send.
 type Config struct {
 	URL       secret.Secret  // a USER:PASSWORD@ in it is sent as basic authentication (RFC 7617)
-	BasicAuth secret.Secret  // USER:PASSWORD, for a URL that is no secret; optional
+	BasicAuth secret.Secret  // USER:PASSWORD, for a URL that is not secret itself; optional
 	Token     secret.Secret  // sent as "Authorization: Bearer TOKEN" (RFC 6750), in place of those; optional
 	Allow     []netip.Prefix // private addresses that are allowed
 

@@ -140,7 +140,7 @@ func (m *mail) findPauses(region string) periods {
 	return union(all...)
 }
 
-// findStandstills returns when so many regions did not run that no quorum was left.
+// findStandstills returns the periods in which too few regions were running for a quorum.
 func (m *mail) findStandstills(r regions) periods {
 	return covered(len(m.voters)-m.quorum()+1, r.off...)
 }

@@ -253,7 +253,7 @@ func applyReceipt(in *api.Incident, r Receipt) {
 	}
 
 	isSame := func(o api.Event) bool {
-		// An update of an alert is no ticket.
+		// Once an alert is in the timeline, its updates are not listed as tickets.
 		isSameKind := o.What == e.What || o.What == api.Alerted && e.What == api.Ticketed
 		return isSameKind && o.By == e.By && o.Via == e.Via && o.AlertNumber == e.AlertNumber
 	}

@@ -87,7 +87,7 @@ type Config struct {
 	// Serve is called for each connection from DialPeer. The connection is closed when it returns.
 	Serve func(peer string, conn net.Conn)
 
-	// ServeOperator is called for each connection from Call with the key Operator, which is no peer's.
+	// ServeOperator is called for each connection from Call with the key Operator, which no peer may have.
 	// The connection is closed when it returns. Nil: that key is refused.
 	ServeOperator func(conn net.Conn)
 	Operator      ed25519.PublicKey

@@ -14,7 +14,7 @@ import (
 type Claims struct {
 	mu        sync.Mutex
 	first     map[string][]byte // by the invitation's key
-	contested map[string]bool   // likewise
+	contested map[string]bool   // by the invitation's key
 }
 
 // add records a claim to a joining node, and reports whether it is the first that differs from an earlier one.

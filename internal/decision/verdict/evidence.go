@@ -11,8 +11,8 @@ import (
 )
 
 // Latest is what became of the newest canaries of a service and of its group, in all voting regions. It includes the
-// canaries that a region has set aside as its own trouble. Those cannot show an outage, but they are no good news
-// either.
+// canaries that a region has set aside as its own trouble. Those cannot show an outage, but they do not show that mail
+// works either.
 type Latest struct {
 	Delivered time.Time // when the newest canary was sent that has arrived
 	Stuck     time.Time // when the newest canary was sent that was refused, or is overdue and has not arrived

@@ -54,7 +54,7 @@ type lane struct {
 	canary *sample   // the newest canary that has a result
 	scan   *sample   // the newest failed scan, or nil if the mailbox can be read
 	tried  *sample   // the newest canary with a result that was really sent, or nil
-	since  time.Time // when the first of the canaries in a row was sent that had the newest result
+	since  time.Time // when the present result first appeared, by the time of sending
 	sent   time.Time // when the newest canary was sent, whatever became of it
 }
 

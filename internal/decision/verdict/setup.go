@@ -11,9 +11,9 @@ import (
 	"mailquorum/probes"
 )
 
-// A direction that has never worked is being set up, and its trouble is no outage. Each region marks the canaries that
-// it sends meanwhile. Their failures never count towards a blockage or a failing share, neither of the domain nor of
-// its group. If the whole group has an outage, the domain is assumed to have it too.
+// A direction that has never worked is being set up, and its trouble is not an outage. Each region marks the canaries
+// that it sends meanwhile. Their failures never count towards a blockage or a failing share, neither of the domain nor
+// of its group. If the whole group has an outage, the domain is assumed to have it too.
 
 // discountSetup keeps a failure from counting against its service, if the canary was sent before that had ever worked.
 //
