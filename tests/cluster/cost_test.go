@@ -38,8 +38,8 @@ const (
 	canaryDays = 100              // the default of history.keep
 )
 
-// TestCost prints the first table of docs/measurements.md. It is no benchmark only because those cannot run
-// in virtual time. It fails if it cannot measure, but not if a figure misses its aim.
+// TestCost prints the figures of 100 domains in docs/measurements.md. It would be a benchmark, but those
+// cannot run in virtual time. It fails if it cannot measure, but not if a figure misses its aim.
 //
 // The three nodes and the mail servers share the process, and each node is charged a third of all.
 func TestCost(t *testing.T) {

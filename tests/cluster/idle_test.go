@@ -77,7 +77,7 @@ func (b *bubble) sumLogs() (sum int64) {
 	return sum
 }
 
-// The figures leave out the headers of TCP and IP, and SQLite's checkpoints and index of the log. BenchmarkIdle has them.
+// The figures leave out the headers of TCP and IP, and SQLite's checkpoints and index of the log. BenchmarkAgedHosts has them.
 func TestAHealthyHostWritesAndSendsLittle(t *testing.T) {
 	skipIfShort(t)
 	inWorld(t, File, func(b *bubble) {
