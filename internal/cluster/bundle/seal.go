@@ -74,6 +74,7 @@ func recipientOf(key roster.PublicKey) (age.Recipient, error) {
 	if err != nil {
 		return nil, err
 	}
+	//lint:ignore SA1019 age prefers post-quantum keys, but each host has only its Ed25519 key to open the secrets with.
 	return agessh.NewEd25519Recipient(public)
 }
 
