@@ -229,26 +229,22 @@ func (p *process) loadSetups(log *slog.Logger) *node.Setups {
 
 // openJournal opens the journal, unless it is open and sound.
 func (p *process) openJournal(log *slog.Logger) (err error) {
-	if p.journal != nil {
-		if !mustReopen(p.journal.Writable()) {
-			return nil
-		}
-		_ = p.journal.Close() // the file is lost already
+	switch {
+	case p.journal == nil:
+		p.journal, err = journal.Resume(p.Host.StatePath(JournalFile))
+	case p.journal.MustReopen():
+		p.journal, err = p.journal.Reopen()
+	default:
+		return nil
 	}
-
-	p.journal, err = journal.Resume(p.Host.StatePath(JournalFile))
 	if err != nil {
 		return err
 	}
+
 	if err := p.journal.CorruptionError(); err != nil {
 		log.Error("the journal was damaged: its test messages are no longer tracked", "err", err)
 	}
 	return nil
-}
-
-// mustReopen reports whether a database is unwritable because its file is damaged, or has been removed or replaced.
-func mustReopen(unwritable error) bool {
-	return errors.Is(unwritable, sqlite.ErrCorrupt) || errors.Is(unwritable, sqlite.ErrDisplaced)
 }
 
 func (p *process) close() (err error) {

@@ -224,12 +224,14 @@ func TestAReloadReplacesAHistoryThatHasShownDamage(t *testing.T) {
 		defer s.start()()
 
 		path := s.Host.StatePath(historyFile)
-		must(0, os.WriteFile(path, bytes.Repeat([]byte{0xaa}, len(must(os.ReadFile(path)))), 0o600))
+		sound := must(os.ReadFile(path))
+		must(0, os.WriteFile(path, bytes.Repeat([]byte{0xaa}, len(sound)), 0o600))
 		h := s.current().History
 		h.DB().SetMaxIdleConns(0) // empties the caches
 		if _, _, err := h.Mark("eu"); err == nil || !strings.Contains(err.Error(), "Reload mailquorum on this host") {
 			t.Errorf("the error does not say what to do: %v", err)
 		}
+		must(0, os.WriteFile(path, sound, 0o600)) // a check finds nothing, as in a file that is too large for it
 
 		s.reload(titledFile("second"))
 		s.wantAlert("/metrics", "\nmailquorum_database_damaged 1\n")

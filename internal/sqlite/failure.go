@@ -114,6 +114,39 @@ func Replace(path string, schema Schema, why error) (*Database, error) {
 	return d, err
 }
 
+// NoteDamage reports whether the error of a query says that the file is damaged, and if so remembers that for Reopen.
+// Write does this by itself.
+func (d *Database) NoteDamage(err error) bool {
+	isOpen := d.file.Load() != nil // until then queries may read the file without its log, which can look damaged
+	return isOpen && d.keepDamage(err)
+}
+
+func (d *Database) keepDamage(err error) bool {
+	err = Classify(err)
+	if !errors.Is(err, ErrCorrupt) {
+		return false
+	}
+	d.damage.CompareAndSwap(nil, &err)
+	return true
+}
+
+// MustReopen reports whether the file has shown damage since it was opened, or has been removed or replaced.
+func (d *Database) MustReopen() bool {
+	return d.damage.Load() != nil || errors.Is(d.checkInPlace(), ErrDisplaced)
+}
+
+// Reopen closes the database and opens its path again, like OpenOrDefer. A file that has shown damage is replaced
+// without a check, because the check of a large file may end before it gets to the damage.
+func (d *Database) Reopen() (*Database, error) {
+	_ = d.Close() // what it fails to write would be lost with the file anyway
+	if why := d.damage.Load(); why != nil && d.checkInPlace() == nil {
+		if fresh, err := Replace(d.path, d.schema, *why); !errors.Is(err, ErrUnwritable) {
+			return fresh, err
+		}
+	}
+	return OpenOrDefer(d.path, d.schema)
+}
+
 // HasDamagedFile reports whether a directory has a database that Replace has put aside.
 func HasDamagedFile(dir string) bool {
 	kept, _ := fs.Glob(os.DirFS(dir), "*.damaged*") // the pattern is valid

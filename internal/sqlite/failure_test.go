@@ -2,6 +2,7 @@ package sqlite
 
 import (
 	"bytes"
+	"database/sql"
 	"errors"
 	"os"
 	"path/filepath"
@@ -60,5 +61,46 @@ func TestADamagedJournalIsReplaced(t *testing.T) {
 			t.Error(err)
 		}
 		kept = path + ".damaged-2"
+	}
+}
+
+// The check at a start ends after two seconds, so it misses most damage in a file of gigabytes. Here it would miss the
+// damage because that is taken away again.
+func TestReopenReplacesAFileThatHasShownDamage(t *testing.T) {
+	check := func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	for _, isRestored := range []bool{false, true} {
+		path := filepath.Join(t.TempDir(), "a.db")
+		d := open(t, path)
+		check(d.Write(put(1, strings.Repeat("x", 1e6)))) // more than the page cache holds
+		check(d.Close())
+		sound, err := os.ReadFile(path)
+		check(err)
+
+		d = open(t, path)
+		check(os.WriteFile(path, append(sound[:1024:1024], bytes.Repeat([]byte{0xaa}, len(sound)-1024)...), 0o600))
+		if err := d.Exec(`DELETE FROM item WHERE n = 1`); !errors.Is(err, ErrCorrupt) {
+			t.Fatalf("the write did not meet the damage: %v", err)
+		}
+		check(os.WriteFile(path, sound, 0o600))
+		check(d.Write(func(*sql.Tx) error { return nil }))
+		if !d.MustReopen() {
+			t.Error("a later write has made the database forget the damage")
+		}
+
+		if isRestored {
+			check(os.WriteFile(path+".backup", sound, 0o600))
+			check(os.Rename(path+".backup", path))
+		}
+		d, err = d.Reopen()
+		check(err)
+		if isKept := count(t, d) == 1 && d.CorruptionError() == nil; isKept != isRestored || d.MustReopen() {
+			t.Errorf("restored from a backup: %v; the file is kept: %v (%v)", isRestored, isKept, d.CorruptionError())
+		}
+		check(d.Close())
 	}
 }

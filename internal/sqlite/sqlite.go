@@ -32,6 +32,7 @@ type Database struct {
 	reader atomic.Pointer[sql.DB]
 	file   atomic.Pointer[os.FileInfo] // of path when it was opened; nil while opening is deferred
 	failed atomic.Pointer[error]       // why the last commit failed; nil if it succeeded
+	damage atomic.Pointer[error]       // the first ErrCorrupt since the file was opened
 	isSlow atomic.Bool                 // WriteSoon has given up, and no commit has been quick since
 	queued atomic.Int32                // requests that are not finished
 

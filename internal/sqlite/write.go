@@ -117,6 +117,7 @@ func (d *Database) writeLoop() {
 		began := time.Now()
 		err := Classify(d.commit(group))
 		d.failed.Store(&err)
+		d.keepDamage(err)
 		if time.Since(began) < Patience {
 			d.isSlow.Store(false)
 		}

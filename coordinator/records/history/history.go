@@ -13,7 +13,6 @@ import (
 	"fmt"
 	"log/slog"
 	"slices"
-	"sync/atomic"
 	"time"
 
 	"mailquorum/coordinator/records/downtime"
@@ -73,8 +72,6 @@ CREATE TABLE record (name TEXT PRIMARY KEY, rank BLOB NOT NULL, crc INTEGER NOT 
 type History struct {
 	backend
 	rowsPerInsert int // PostgreSQL pays per statement, SQLite per placeholder
-
-	hasShownDamage atomic.Bool
 }
 
 // backend is SQLite or PostgreSQL. Both run the same queries.
@@ -91,14 +88,33 @@ type backend interface {
 // Open opens or creates the history at path; see internal/sqlite for its errors. It replaces
 // a damaged file with an empty one, which the agents' journals refill.
 func Open(path string, log *slog.Logger) (*History, error) {
-	j, err := sqlite.OpenOrDefer(path, schema)
+	file, err := sqlite.OpenOrDefer(path, schema)
 	if err != nil {
 		return nil, err
 	}
-	if j.CorruptionError() != nil {
-		log.Error("the history was damaged: copying the agents' journals again", "err", j.CorruptionError())
+	return newInFile(file, log), nil
+}
+
+// Refresh returns h, unless its file has shown damage or has been removed or replaced. Then it closes h, and returns a
+// history with a sound file, or an error like Open.
+func (h *History) Refresh(log *slog.Logger) (*History, error) {
+	file, ok := h.backend.(*sqlite.Database)
+	if !ok || !file.MustReopen() {
+		return h, nil
 	}
-	return &History{backend: j, rowsPerInsert: 8}, nil
+
+	file, err := file.Reopen()
+	if err != nil {
+		return nil, err
+	}
+	return newInFile(file, log), nil
+}
+
+func newInFile(file *sqlite.Database, log *slog.Logger) *History {
+	if err := file.CorruptionError(); err != nil {
+		log.Error("the history was damaged: copying the agents' journals again", "err", err)
+	}
+	return &History{backend: file, rowsPerInsert: 8}
 }
 
 // file returns the SQLite file that holds the history, unless PostgreSQL does.

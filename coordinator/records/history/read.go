@@ -221,15 +221,11 @@ func (h *History) read(query string, args, columns []any, f func()) error {
 
 // noteDamage remembers if the error of a query says that the file is damaged. It returns the error, with advice if so.
 func (h *History) noteDamage(err error) error {
-	if !errors.Is(sqlite.Classify(err), sqlite.ErrCorrupt) {
+	if file, ok := h.file(); !ok || !file.NoteDamage(err) {
 		return err
 	}
-	h.hasShownDamage.Store(true)
-	return fmt.Errorf("%w. Reload mailquorum on this host, so that it checks history.db", err)
+	return fmt.Errorf("%w. Reload mailquorum on this host, so that it puts history.db aside and starts a new one", err)
 }
-
-// HasShownDamage reports whether a query has found the file damaged since it was opened.
-func (h *History) HasShownDamage() bool { return h.hasShownDamage.Load() }
 
 // forEachRow runs a query. For each row it scans into columns and calls f.
 func forEachRow(db querier, query string, args, columns []any, f func()) error {
