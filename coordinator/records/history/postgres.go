@@ -247,13 +247,21 @@ func dial(ctx, dialing context.Context, network, address string) (net.Conn, erro
 	if err != nil {
 		return nil, probes.NameSlowStep(err, dialTimeout)
 	}
-	return &timeoutConn{conn, context.AfterFunc(ctx, func() { conn.Close() })}, nil
+	return &timeoutConn{conn, ctx, context.AfterFunc(ctx, func() { conn.Close() })}, nil
 }
 
-// timeoutConn applies readTimeout to every read.
+// timeoutConn applies readTimeout to every read, and sends nothing after ctx has ended.
 type timeoutConn struct {
 	net.Conn
+	ctx  context.Context
 	stop func() bool
+}
+
+func (p *timeoutConn) Write(b []byte) (int, error) {
+	if p.ctx.Err() != nil { // another goroutine closes the connection, and may not have run yet
+		return 0, net.ErrClosed
+	}
+	return p.Conn.Write(b)
 }
 
 func (p *timeoutConn) Read(b []byte) (int, error) {
