@@ -1,6 +1,7 @@
 package health
 
 import (
+	"fmt"
 	"os"
 	"regexp"
 	"strings"
@@ -8,6 +9,7 @@ import (
 	"time"
 
 	"mailquorum/internal/api"
+	"mailquorum/internal/cluster/wire"
 	"mailquorum/internal/decision/vote"
 )
 
@@ -73,6 +75,39 @@ func TestWhichCertificatesGetATicket(t *testing.T) {
 			View{Nodes: []Node{n}}.findServerCauses(now, found, nil)
 			if got := found[api.NewSubject(Certificate, c.host)].isKnown(); got != c.want {
 				t.Errorf("has a ticket = %t, want %t", got, c.want)
+			}
+		})
+	}
+}
+
+// A host abstains from its start until it has a link to the others. The ticket about its silence may fall due just then.
+func TestAHostThatHasJustStartedIsNotCalledOverloaded(t *testing.T) {
+	for name, c := range map[string]struct {
+		seq  uint64
+		want string
+	}{
+		"its second report":    {2, "b has not reported for five minutes"},
+		"after a minute of it": {12, "b is overloaded"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := newStage(t)
+			s.Nodes[1].Fresh = false
+			s.run(openAfter)
+
+			s.Nodes[1].Fresh = true
+			s.Nodes[1].Report = wire.NodeState{
+				Seq:      c.seq,
+				Abstains: vote.Starved,
+				Votes:    []wire.Vote{{Opinion: vote.Abstain, Reason: vote.Starved}},
+			}
+			changes := s.tracker.Step(s.now, s.View, nil)
+			if len(changes) != 1 {
+				t.Fatalf("%d changes of tickets, want 1", len(changes))
+			}
+			for _, want := range []string{c.want, "The other 2 regions"} {
+				if got := fmt.Sprint(changes[0].Text); !strings.Contains(got, want) {
+					t.Errorf("ticket = %q, want it to say %q", got, want)
+				}
 			}
 		})
 	}
