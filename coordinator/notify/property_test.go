@@ -249,8 +249,12 @@ func tell(t *testing.T, acts []act, lost int, lag time.Duration, stayOpen bool) 
 		s.lose = func() bool { return false }
 		s.mu.Unlock()
 		limit := 5 * time.Minute
-		if s.lies > 0 && s.severity == notify.Warning { // false receipts can buy the longest pause of each coordinator
+		switch {
+		case s.severity != notify.Warning:
+		case s.lies > 0: // false receipts can buy the longest pause of each coordinator
 			limit = 50 * time.Minute
+		default: // after attempts that may have arrived, a ticket waits for up to 12 minutes
+			limit = 15 * time.Minute
 		}
 		time.Sleep(limit)
 		if s.open {
