@@ -93,7 +93,7 @@ cluster: ## play outages and attacks on whole clusters in virtual time, of which
 	$(GO) test -timeout $(HANG) ./tests/cluster ./cmd ./demo ./tests/sim/examples
 	$(GO) test -timeout $(HANG) -run TestOnGraph ./tests/outcomes
 
-healthy-month: ## count the false alerts of 30 healthy days on one host, through the daemon (a quarter of an hour of CPU)
+healthy-month: ## count the false alerts of 30 healthy days on one host, through the daemon (up to an hour)
 	$(GO) test -count=1 -timeout $(HANG) -v -run '^TestAHealthyMonthOnOneHost$$' ./tests/cluster -healthy-days 30 -seed $(or $(SEED),1)
 
 # The tests that play whole clusters or simulations have the build tag !race, and are left out.
@@ -219,7 +219,7 @@ CHECKS ?= 3000
 TALES ?= 20
 DAYS ?= 20
 LONG_DAYS ?= 300
-search: ## run each property test with CHECKS (3000) new random cases, and each story and each search on whole clusters with TALES (20) seeds, or DAYS (20) for whole days and LONG_DAYS (300) in the simulator, from SEED (1) (an hour and a half of CPU)
+search: ## run each property test with CHECKS (3000) new random cases, and each story and each search on whole clusters with TALES (20) seeds, or DAYS (20) for whole days and LONG_DAYS (300) in the simulator, from SEED (1) (up to three hours of CPU)
 	$(GO) test -count=1 -timeout 0 ./tests/cluster -run '^TestSearch' -searches $(TALES) -days $(DAYS) -seed $(or $(SEED),1)
 	$(GO) test -count=1 -timeout 0 ./tests/sim -run '^TestSearchPromises$$' -days $(LONG_DAYS) -seed $(or $(SEED),1)
 	$(GO) test -count=1 -timeout 0 ./tests/scenario -run '^TestStories$$' -plays $(TALES) -seed $(or $(SEED),1)
@@ -229,7 +229,7 @@ planted: ## plant serious bugs one at a time, and check that the tests catch eac
 	$(GO) run ./tests/planted
 
 SIM ?= -days 730 -trials 200
-sim: ## measure the decision in the simulator, and write docs/decision.md (about two hours of CPU; SIM='-trials 20 -days 30' is quicker)
+sim: ## measure the decision in the simulator, and write docs/decision.md (several hours of CPU; SIM='-trials 20 -days 30' is quicker)
 	$(GO) run ./tests/sim/decision $(SIM) > docs/decision.md.new
 	mv docs/decision.md.new docs/decision.md
 
