@@ -46,6 +46,7 @@ type MailFault struct {
 	Server    string // that Cause.Error is about, as host:port; "" if that is not known
 
 	Regions    []string // that see it
+	Differing  []string // those of them whose tests fail in another way than Cause
 	AllRegions int
 	Routes     []string // on which they see it
 	AllRoutes  int      // of the service, without a bypass
@@ -245,12 +246,13 @@ func (faults mailFaults) evidence() (paragraphs []string) {
 	return paragraphs
 }
 
-// confirmation says which regions see the faults, and on which routes.
+// confirmation says which regions see the faults, and on which routes. It names apart those that have another symptom.
 func (faults mailFaults) confirmation() string {
-	var regions, routes []string
+	var regions, differing, routes []string
 	var allRegions, allRoutes, outsideAccounts int
 	for _, f := range faults {
-		regions = append(regions, f.Regions...)
+		regions = append(regions, without(f.Regions, f.Differing)...)
+		differing = append(differing, f.Differing...)
 		routes = append(routes, f.Routes...)
 		allRegions = max(allRegions, f.AllRegions)
 		allRoutes += f.AllRoutes
@@ -258,8 +260,10 @@ func (faults mailFaults) confirmation() string {
 	}
 	regions = distinct(regions)
 	routes = distinct(routes)
+	differing = without(distinct(differing), regions)
+	others := onlyIf(len(differing) > 0, "In "+And(differing)+", the tests fail in another way.")
 	if len(regions) == 0 {
-		return ""
+		return others
 	}
 
 	text := fmt.Sprintf("Confirmed from %d of %s (%s)",
@@ -273,7 +277,11 @@ func (faults mailFaults) confirmation() string {
 	default:
 		text += ", with all outside accounts"
 	}
-	return text + "."
+	return paragraphOf(text+".", others)
+}
+
+func without(all, some []string) []string {
+	return slices.DeleteFunc(slices.Clone(all), func(name string) bool { return slices.Contains(some, name) })
 }
 
 // headline says where mail stops, in sentences without the last full stop: "Mail to example.com is stuck at Mimecast,

@@ -28,7 +28,7 @@ import (
 
 // RuleVersion numbers the rules of Measure. Raise it with each change of their results: coordinators then drop the
 // spans that they have saved, and measure the past anew.
-const RuleVersion = 2
+const RuleVersion = 3
 
 // State is what is known of a service's mail at some time.
 type State uint8
@@ -122,6 +122,9 @@ func (m *mail) measure() (f findings) {
 	f.silent = union(m.findSilence(regions.events), m.untilArrival(f.blind, regions.events))
 	f.blind = union(f.blind, m.findStandstills(regions))
 	f.degraded, f.losing = m.findShares(f.down)
+
+	// Unless a quorum cannot read the mailbox, that may be a region's own trouble, and the mail has simply not arrived.
+	f.down = union(f.down, f.unreadable.without(covered(m.quorum(), regions.unreadable...)))
 	return f
 }
 

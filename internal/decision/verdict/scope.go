@@ -1,10 +1,13 @@
 package verdict
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
+	"mailquorum/internal/decision/vote"
 	"mailquorum/internal/roster"
+	"mailquorum/probes"
 )
 
 // scope is a set of canaries that are judged together: those of a whole group of domains, of one domain, or of one test
@@ -68,12 +71,18 @@ type evidence struct {
 	routes    Set
 	mailboxes Set
 	tried     []int // the first few services that had failures
+
+	regionsByMode [failureModes]Set
+	firstByMode   [failureModes]time.Time
 }
 
 func newEvidence(failures []*sample) evidence {
 	e := evidence{failures: failures, common: commonFailure(failures)}
 	for _, c := range failures {
 		e.regions |= 1 << c.Region
+		mode := c.failureMode()
+		e.regionsByMode[mode] |= 1 << c.Region
+		e.firstByMode[mode] = cmp.Or(e.firstByMode[mode], c.at)
 		e.routes |= 1 << c.Route
 		e.mailboxes |= 1 << c.Mailbox
 		if len(e.tried) < maxTried && !slices.Contains(e.tried, c.Service) {
@@ -94,12 +103,29 @@ func (s *scope) countParts(e evidence) int {
 // coversParts reports whether the failures are in enough domains or mailboxes to be about the whole scope.
 func (s *scope) coversParts(e evidence) bool { return s.countParts(e) >= min(len(s.parts), maxTried) }
 
+// lacksQuorum reports whether a failure may be a region's own trouble, because fewer than a quorum have failed at the
+// same step. It then says nothing about that server, and counts as mail that has not arrived.
+func (s *scope) lacksQuorum(c *sample, e evidence) bool {
+	return c.mayBeLocal() && !s.isQuorum(e.regionsByMode[c.failureMode()])
+}
+
 // describe converts some failures to a Finding about one service of the scope. The caller sets From and Until.
 func (s *scope) describe(e evidence, service int) Finding {
 	f := Finding{First: e.failures[0].at, Cause: Describe(e.common.Observation)}
 	f.Cause.BlocksTenant = s.blocksTenant(e.common)
+	mode := e.common.failureMode()
+	if s.isQuorum(e.regions) && s.lacksQuorum(e.common, e) { // a finding about one region keeps that region's error
+		mode = notArrived
+		f.Cause = vote.Vote{Reason: vote.Overdue, Stage: probes.StageTransit, Last: f.Cause.Last}
+	}
+	f.Cause.Since = e.firstByMode[mode]
+
 	for _, region := range e.regions.Members() {
-		f.Regions = append(f.Regions, s.roster.Regions[region].Name)
+		name := s.roster.Regions[region].Name
+		f.Regions = append(f.Regions, name)
+		if !e.regionsByMode[mode].Has(region) {
+			f.Differing = append(f.Differing, name)
+		}
 	}
 	for _, route := range e.routes.Members() {
 		if routes := s.roster.Services[service].Routes; route < len(routes) {

@@ -141,13 +141,16 @@ func (s *scope) flowOf(route int, share float64) blame.Flow {
 		return s.workingFlow(route, share)
 	}
 
+	onAllRoutes := newEvidence(failures)
 	own := slices.DeleteFunc(slices.Clone(failures), func(c *sample) bool { return c.Route != route })
 	if len(own) > 0 {
 		failures = own
 	}
 	common := commonFailure(failures)
 	f := symptomOf(common)
-	if s.blocksTenant(common) {
+	if s.lacksQuorum(common, onAllRoutes) {
+		f = blame.Flow{Symptom: blame.Absent}
+	} else if s.blocksTenant(common) {
 		f = blame.Flow{Symptom: blame.TenantBlocked}
 	}
 	f.At = s.clearingTime(since)
@@ -191,7 +194,7 @@ func symptomOf(c *sample) blame.Flow {
 		return blame.Flow{Symptom: blame.LoginRefused}
 	case c.IsScan:
 		return blame.Flow{Symptom: blame.Unreadable}
-	case !c.Outcome.HasArrived() && c.IsUnsubmitted():
+	case c.failureMode() == notSubmitted:
 		return blame.Flow{Symptom: blame.Unsubmitted}
 	case c.Outcome == probes.Bounced && c.Refusers != 0:
 		return blame.Flow{Symptom: blame.Refused, Refusers: c.Refusers, CitesDNS: probes.CitesDNS(c.Reply.String())}
