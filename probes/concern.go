@@ -34,3 +34,19 @@ func CitesDNS(reply string) bool { return dnsPattern.MatchString(reply) }
 
 // CitesBlocklist reports whether a reply says that the sending server is on a blocklist.
 func CitesBlocklist(reply string) bool { return blocklistPattern.MatchString(reply) }
+
+// sesDeliverer matches the hosts from which Amazon SES delivers mail. A bounce for an address on its suppression list
+// comes from amazonses.com itself.
+var sesDeliverer = regexp.MustCompile(`(?i)\.smtp-out\.([\w-]+\.)?amazonses\.com\.?$`)
+
+// RefusingHost returns the host whose reply a bounce quotes, given its Reporting-MTA and Remote-MTA (RFC 3464 sections
+// 2.2.2 and 2.3.5), or "" if the bounce does not name that host. isRemote says that it is the server after the reporter.
+//
+// Without a Remote-MTA, the reply is the reporter's own. The exception is Amazon SES, which quotes the next server
+// without naming it (lhost-amazonses-05 to -21 in github.com/sisimai/set-of-emails).
+func RefusingHost(reporter, remote string) (host string, isRemote bool) {
+	if remote != "" || sesDeliverer.MatchString(reporter) {
+		return remote, true
+	}
+	return reporter, false
+}

@@ -164,10 +164,12 @@ func wordPairPattern(a, b string) string {
 // HintOfFullMailbox is the advice for a test mailbox that is over its quota.
 const HintOfFullMailbox = "the test mailbox is full: empty it, or raise its quota"
 
+// HintOfLimit is the advice for a reply that cites a limit on the rate or the amount of mail.
+const HintOfLimit = "the account has reached a provider limit: send or connect less often, or have the limit raised"
+
 const (
 	hintCrowded = "the account has too many connections (Gmail allows 15 for IMAP, Dovecot 10 from one address): " +
 		"close mail programs that use it too, or share it with fewer agents"
-	hintLimit   = "the account has reached a provider limit: send or connect less often, or have the limit raised"
 	hintAccount = "the provider has blocked the account, or not activated it: sign in on its website, or ask its support"
 	hintRelay   = "the server does not relay for this account or address: check the account's username and address"
 	hintSender  = "the server refuses the sender's address: " +
@@ -208,17 +210,17 @@ var refusals = sync.OnceValue(func() []refusal {
 		newRefusal(Policy, HintOfFullMailbox,
 			`mail ?(box|folder|dir) .{0,30}(full|quota|storage|size)`, `full mailbox`,
 			`over ?quota([^]]|$)`, `over \w+ quota`, `(exceeded|exhausted)( \w+)? storage`, `out of storage`),
-		newRefusal(Throttled, hintLimit,
+		newRefusal(Throttled, HintOfLimit,
 			`submission ?quota`, `throttl`, `\brate.?limit`, `too (quickly|fast|frequent)`, `unusual (rate|sending)`,
 			`at a rate that`, `excessive volume`, wordPairPattern(`rate|credits`, `exceed(s|ed)`),
 			wordPairPattern(
 				`daily|hourly|(per|this) hour|sending|frequency|relay|messag(es?|ing)|thread|`+
 					`connections?|recipients?|commands?|bandwidth|plan|tenant`,
 				`limit(s|ed)?|quota|threshold|max`)),
-		newRefusal(Throttled, hintLimit, `too many .*(from|by) (your|this)`, `too many (mails|messages)`),
+		newRefusal(Throttled, HintOfLimit, `too many .*(from|by) (your|this)`, `too many (mails|messages)`),
 		newRefusal(Failed, "", `^\w+ \d+ \d\.3\.\d+ .*too many`), // RFC 3463: x.3 is the mail system
 		newRefusal(Throttled, hintCrowded, `too many .*connections`, `simultaneous`, `maximum number of connections`),
-		newRefusal(Throttled, hintLimit, `too many`),
+		newRefusal(Throttled, HintOfLimit, `too many`),
 		newRefusal(Policy, HintOfFullMailbox, `quota exceeded`, `^\w+ \d+ [45]\.2\.2\b`),
 
 		// Our login, account or sender.
@@ -264,7 +266,7 @@ var refusals = sync.OnceValue(func() []refusal {
 		newRefusal(AuthFailed, "the account may not do this", `\[(authorizationfailed|noperm)\]`),
 		newRefusal(AuthFailed, "", `\[authenticationfailed\]`, `^auth (432|53[458])\b`),
 		newRefusal(Throttled, "another program holds the mailbox: close mail programs that read it too", `\[inuse\]`),
-		newRefusal(Throttled, hintLimit, `\[limit\]`),
+		newRefusal(Throttled, HintOfLimit, `\[limit\]`),
 		newRefusal(Policy, HintOfFullMailbox, `\[overquota\]`),
 		newRefusal(Unknown, "another program deleted mail meanwhile", `\[expungeissued\]`),
 		newRefusal(Unknown, "the server does not understand our command", `\[(clientbug|cannot)\]`),

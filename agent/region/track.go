@@ -277,7 +277,8 @@ func (t *tracker) recordBounce(fl *flight, s reader.Sighting, o probes.Outcome) 
 	fl.Reply = s.DSN.Reply
 	fl.Reporter = s.DSN.Reporter
 	fl.Remote = s.DSN.Remote
-	fl.Error = strings.TrimSpace("bounced by " + cmp.Or(fl.Remote, fl.Reporter, "a mail system") + " " + s.DSN.Status)
+	refuser, _ := probes.RefusingHost(fl.Reporter, fl.Remote)
+	fl.Error = strings.TrimSpace("bounced by " + cmp.Or(refuser, "a mail system") + " " + s.DSN.Status)
 	t.setOutcome(fl, s.At, o, probes.StageTransit)
 	return newOutcome
 }

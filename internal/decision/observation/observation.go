@@ -61,7 +61,7 @@ type Observation struct {
 	Reply   probes.Reply   `json:"Reply"`           // the reply of the server that refused it, if any
 	Error   string         `json:"Error,omitempty"` // our own error, if the server was not reached or not read
 
-	// Remote is the host that refused a canary that has bounced, or else the host that wrote the bounce.
+	// Remote is the host that refused a canary that has bounced, as probes.RefusingHost returns it.
 	// Refusers are the providers on the path that may have refused it; none if the bounce does not tell.
 	Remote   string             `json:"Remote"`
 	Refusers roster.ProviderSet `json:"Refusers"`

@@ -253,6 +253,7 @@ func (rv *regionView) refusedAccount() (v vote.Vote) {
 		found.Reason = vote.OwnAccount
 		found.Reply = ""
 		found.AccountReply = c.Reply
+		found.Remote = c.Remote
 		if c.isHeldBack() && l.tried != nil && l.tried.Outcome == probes.AuthFailed {
 			found.AccountReply = l.tried.Reply
 			found.Code, found.Enhanced = l.tried.Reply.Code, l.tried.Reply.Enhanced
