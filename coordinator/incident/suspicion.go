@@ -75,6 +75,16 @@ func (o *outage) openSuspicion(service string) *api.Suspicion {
 	return nil
 }
 
+// unbrokenSince returns when the outage of a service began that has had its present suspects from some time on.
+func (o *outage) unbrokenSince(service string, from time.Time) time.Time {
+	for _, d := range slices.Backward(o.Suspicions) {
+		if d.Service == service && !from.IsZero() && d.To.Equal(from) {
+			from = d.From
+		}
+	}
+	return from
+}
+
 // presentOutageStart returns since when at least one service has had an outage without interruption, or now if none has
 // one. A change of the suspects counts as a new start.
 func (o *outage) presentOutageStart() time.Time {

@@ -26,7 +26,7 @@ func LastingSuspicions(all []Suspicion) []Suspicion {
 }
 
 // MainSuspects returns those of the Suspects that stood for most of an outage that is over: for more than half as long
-// as the one that was suspected longest. It returns none if no mail was blocked.
+// as the one that was suspected longest, or for over ten minutes. It returns none if no mail was blocked.
 func (in Incident) MainSuspects() []roster.Provider {
 	byStart := func(a, b Suspicion) int { return a.From.Compare(b.From) }
 	stood := map[roster.Provider]time.Duration{}
@@ -40,5 +40,7 @@ func (in Incident) MainSuspects() []roster.Provider {
 			longest = max(longest, stood[p])
 		}
 	}
-	return filter(in.Suspects, func(p roster.Provider) bool { return 2*stood[p] > longest })
+
+	const longEnough = 10 * time.Minute // a longer fault of another provider must not hide an earlier one
+	return filter(in.Suspects, func(p roster.Provider) bool { return stood[p] > min(longest/2, longEnough) })
 }

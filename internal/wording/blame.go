@@ -2,6 +2,7 @@ package wording
 
 import (
 	"fmt"
+	"slices"
 
 	"mailquorum/internal/api"
 	"mailquorum/internal/duration"
@@ -55,7 +56,11 @@ func Responsibility(in api.Incident) (paragraphs []string) {
 	}
 	if w, ok := in.LongestWait(); ok {
 		isUndecided := in.Attribution == nil && len(in.Suspects) > 1
-		paragraphs = append(paragraphs, paragraphOf(describeWait(w), Suggestion(w), onlyIf(isUndecided, nobodyIsCharged)))
+		charge := nobodyIsCharged
+		if slices.ContainsFunc(in.Suspicions, func(s api.Suspicion) bool { return len(s.Suspects) == 1 }) {
+			charge = "For the time with several suspects, no provider is charged until an administrator names one."
+		}
+		paragraphs = append(paragraphs, paragraphOf(describeWait(w), Suggestion(w), onlyIf(isUndecided, charge)))
 	}
 	return paragraphs
 }

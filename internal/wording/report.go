@@ -244,7 +244,8 @@ func describeSuspicion(in api.Incident) (sentences []string) {
 	}
 
 	if named != nil {
-		sentences = append(sentences, "The test messages point to "+someOf(nameProviders(named))+".")
+		sentences = append(sentences, "The test messages point to "+someOf(nameProviders(named))+
+			onlyIf(possible != nil, ", but not for the whole time")+".")
 	}
 	wait, hasWait := in.LongestWait()
 	candidates := Or(api.Shorten(nameProviders(possible), "one of %d more"))

@@ -187,7 +187,6 @@ func (rv *regionView) describeOwn(failures []*sample, service int) vote.Vote {
 	}
 
 	f := rv.scope.describe(*r.own, service)
-	f.Cause.Since = f.First
 	f.Cause.Routes = f.Routes
 	return f.Cause
 }
