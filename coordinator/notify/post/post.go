@@ -17,6 +17,7 @@ import (
 	"net/http"
 	"net/netip"
 	"net/url"
+	"regexp"
 	"strconv"
 	"strings"
 	"time"
@@ -54,6 +55,9 @@ type Client struct {
 	refusesWith503 bool
 }
 
+// urlToken matches the parts of a path or query that are long enough to be a key. An error page may quote just that.
+var urlToken = regexp.MustCompile(`[^/?&=]{16,}`)
+
 // New returns a client, or an error if the URL is invalid. The URL must use https, or http
 // with an address in Allow.
 func New(cfg Config) (*Client, error) {
@@ -82,6 +86,10 @@ func New(cfg Config) (*Client, error) {
 		basic, login, password,
 	} {
 		c.redacted = append(c.redacted, secret.New(part))
+	}
+	for _, token := range urlToken.FindAllString(u.RequestURI(), -1) {
+		decoded, _ := url.PathUnescape(token)
+		c.redacted = append(c.redacted, secret.New(token), secret.New(decoded))
 	}
 
 	switch {
