@@ -316,6 +316,7 @@ func TestTheRunbooksStepsInAnOutage(t *testing.T) {
 		h.want(exitOK, "incidents responsible "+id+" tenant.test", "You have named tenant.test as responsible")
 		h.await("incidents show "+id, "named tenant.test as responsible")
 		h.want(exitOK, "incidents responsible "+id+" --withdraw", "is withdrawn")
+		h.want(exitFailure, "incidents acknowledge "+id, "has no open alert")
 		h.want(exitUsage, "incidents false-alarm "+id, "with --text")
 		h.want(exitFailure, "incidents false-alarm "+id+" --text mistake", "is still open", "mailquorum silence ")
 

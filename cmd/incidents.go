@@ -54,7 +54,8 @@ func newIncidents() *cobra.Command {
 	}
 
 	addQueryFlags(list, &c, &output)
-	list.AddCommand(newIncidentsShow(), newIncidentsNote(), newIncidentsResponsible(), newIncidentsFalseAlarm())
+	list.AddCommand(newIncidentsShow(), newIncidentsAcknowledge(), newIncidentsNote(),
+		newIncidentsResponsible(), newIncidentsFalseAlarm())
 	return list
 }
 

@@ -95,6 +95,9 @@ func writeStatus(w io.Writer, s api.Status, withRegions bool) {
 	fmt.Fprintln(w, strings.TrimSpace(headline+". "+wording.MonitorProblem(s)))
 	fmt.Fprintf(w, "%s, seen by %s at %s\n", s.Cluster, s.Node, formatTime(s.Now, s.Now.Location()))
 	fmt.Fprintf(w, "configuration: version %d\n\n", s.ConfigVersion)
+	for _, paragraph := range wording.WaitingAlerts(s) {
+		fmt.Fprintf(w, "%s\n\n", paragraph)
+	}
 	writeDomains(w, s, shown)
 	fmt.Fprint(w, rest)
 

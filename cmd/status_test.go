@@ -153,3 +153,14 @@ func TestPlannedWindowsDoNotHideASilence(t *testing.T) {
 		t.Errorf("it says:\n%s", &out)
 	}
 }
+
+func TestStatusNamesAnAlertThatNobodyAccepts(t *testing.T) {
+	alert := api.WaitingAlert{Incident: "delivery/acme/1", Destination: "room", Answer: "HTTP status 410: archived"}
+	var out strings.Builder
+	writeStatus(&out, api.Status{WaitingAlerts: []api.WaitingAlert{alert}}, false)
+	for _, want := range []string{alert.Incident, alert.Destination, alert.Answer} {
+		if !strings.Contains(out.String(), want) {
+			t.Errorf("the status lacks %q:\n%s", want, &out)
+		}
+	}
+}

@@ -21,6 +21,7 @@ func (c *Coordinator) registerMetrics() {
 			m.Counter("mailquorum_notifications_total", d.Name(), string(store.Trigger), result)
 			m.Counter("mailquorum_notifications_total", d.Name(), string(store.Resolve), result)
 			m.Counter("mailquorum_notifications_total", d.Name(), store.ReminderRevision, result)
+			m.Counter("mailquorum_notifications_total", d.Name(), store.AcknowledgementRevision, result)
 		}
 	}
 

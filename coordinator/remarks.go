@@ -123,7 +123,7 @@ func (c *Coordinator) AddRemark(r api.Remark) (api.Remark, error) {
 	r.Made = now
 
 	if r.Kind == api.Acknowledged {
-		return r, fmt.Errorf("%w: acknowledge an alert in PagerDuty, which then tells the monitor", api.ErrInvalid)
+		return c.acknowledge(r)
 	}
 	if r.At.IsZero() && r.Incident != "" {
 		r.At = now
@@ -179,32 +179,6 @@ func passesThrough(s roster.Service, provider string) bool {
 	}
 	isMeant := func(p roster.Provider) bool { return p.OwesSLA() && strings.EqualFold(p.Name, provider) }
 	return s.Path.Crossed()&s.Path.Select(isMeant) != 0
-}
-
-// AcknowledgeNotification adds a remark that a person acknowledged an alert. It ignores a
-// messageID that it has seen. isMeant selects the alert. If it selects none, as when PagerDuty
-// omits the key, the title identifies the alert.
-func (c *Coordinator) AcknowledgeNotification(
-	messageID string, isMeant func(api.AlertID) bool, title, by string, at time.Time,
-) {
-	if by == "" || len(by) > maxAuthor {
-		by = "somebody"
-	}
-
-	r := api.Remark{
-		ID:       fmt.Sprintf("answer-%.12x", sha256.Sum256([]byte(messageID))),
-		Made:     time.Now().UTC().Truncate(time.Second),
-		Kind:     api.Acknowledged,
-		Incident: c.notifier.pipeline.FindIncident(isMeant, title),
-		Author:   by,
-		At:       at,
-	}
-
-	if r.Incident == "" {
-		c.node.Log.Info("ignoring the acknowledgement of an unknown alert", "title", title)
-	} else if err := c.remarks.publishRemark(r); err != nil {
-		c.node.Log.Warn("cannot save an acknowledgement", "incident", r.Incident, "err", err)
-	}
 }
 
 // publishRemark validates, signs, saves and sends a remark that was made at this coordinator.

@@ -13,8 +13,8 @@ import (
 	"mailquorum/internal/wording"
 )
 
-// runReminders reminds the chat rooms of the open alerts, until ctx ends. The coordinators take turns by the clock, so
-// it looks at the start of each minute.
+// runReminders reminds the chat rooms of the open alerts, and tells them who has acknowledged those, until ctx ends.
+// The coordinators take turns by the clock, so it looks at the start of each minute.
 func (nf *notifier) runReminders(ctx context.Context) {
 	minute := notify.MinuteTurns * nf.Node.Timing.Rank
 	for wait.For(ctx, minute-time.Duration(time.Now().UnixNano())%minute) {
@@ -23,9 +23,7 @@ func (nf *notifier) runReminders(ctx context.Context) {
 		for _, in := range nf.Store.Incidents(0) {
 			failing := nf.listFailing(in)
 			for _, a := range nf.pipeline.ListAudiences(alertIDs(in.Alert, in.Alerts), failing) {
-				if e, ok := nf.findReminder(now, in, a); ok {
-					all.Go(func() { nf.pipeline.Remind(ctx, a, e) })
-				}
+				all.Go(func() { nf.tellRoom(ctx, now, in, a) })
 			}
 		}
 		all.Wait()
@@ -48,7 +46,7 @@ func (nf *notifier) findReminder(now time.Time, in api.Incident, a notify.Audien
 	services := slices.DeleteFunc(a.Services, func(service string) bool {
 		return nf.Repeat[service] == 0 || nf.areSilenced(now, []string{service})
 	})
-	if len(services) == 0 || isAcknowledged(in, a.Raised) {
+	if len(services) == 0 {
 		return notify.Event{}, false
 	}
 
@@ -65,17 +63,32 @@ func (nf *notifier) findReminder(now time.Time, in api.Incident, a notify.Audien
 		in = counted
 	}
 	alert, _, ok := nf.decider.describeAlert(a.Alert, services, in.Onset)
-	e := notify.NewEvent(now, a.Alert, string(in.Level), nf.sourceOf(in.Subject), wording.Reminder(alert, in, now))
-	e.Action = store.Trigger
-	e.Links = notify.StatusLinks(nf.URL, in.ID)
-	return e, ok
+	return nf.roomEvent(now, in, a, wording.Reminder(alert, in, now, in.AlertedThrough(nf.Pagers)...)), ok
 }
 
-// isAcknowledged reports whether somebody has acknowledged the alert that an incident raised at a certain time. The
-// acknowledgement of its ticket, or of an earlier alert, does not count.
-func isAcknowledged(in api.Incident, raised time.Time) bool {
-	const clockError = time.Minute // the pager gives the time by its own clock
-	return slices.ContainsFunc(in.Timeline, func(e api.Event) bool {
-		return e.What == api.Acknowledged && e.At.After(raised.Add(-clockError))
-	})
+// tellRoom sends a chat room what this coordinator owes it about an alert now: who has acknowledged it, or else a
+// reminder.
+func (nf *notifier) tellRoom(ctx context.Context, now time.Time, in api.Incident, a notify.Audience) {
+	acknowledgement, isAcknowledged := in.FindAcknowledgement(a.Alert.Sequence+1, a.Raised)
+	if !isAcknowledged {
+		if e, ok := nf.findReminder(now, in, a); ok {
+			nf.pipeline.Remind(ctx, a, e)
+		}
+		return
+	}
+
+	if nf.pipeline.IsAcknowledgementDue(now, a) {
+		e := nf.roomEvent(now, in, a, wording.Acknowledgement(in, acknowledgement, in.AlertedThrough(nf.Pagers)))
+		e.Severity = notify.Info
+		nf.pipeline.SendAcknowledgement(ctx, a, e)
+	}
+}
+
+func (nf *notifier) roomEvent(
+	now time.Time, in api.Incident, a notify.Audience, text wording.Notification,
+) notify.Event {
+	e := notify.NewEvent(now, a.Alert, string(in.Level), nf.sourceOf(in.Subject), text)
+	e.Action = store.Trigger
+	e.Links = notify.StatusLinks(nf.URL, in.ID)
+	return e
 }

@@ -114,6 +114,31 @@ func (nf *notifier) silenceFacts(now time.Time, r store.Remark) wording.SilenceF
 	return facts
 }
 
+// findSilences returns the silences and maintenance windows that keep the alerts of some services off. For a service
+// that has several, or one that follows another without a break, it takes the one that ends last.
+func (nf *notifier) findSilences(now time.Time, services []string) (found []wording.SilenceFacts) {
+	all := nf.listSilences()
+	slices.SortStableFunc(all, func(a, b store.Remark) int { return a.From.Compare(b.From) })
+
+	isLast := map[string]bool{} // by ID
+	for _, service := range services {
+		last, until := "", now
+		for _, r := range all {
+			if r.IsActive(until) && r.Covers(service) {
+				last, until = r.ID, r.Until
+			}
+		}
+		isLast[last] = true
+	}
+
+	for _, r := range all {
+		if isLast[r.ID] {
+			found = append(found, nf.silenceFacts(now, r))
+		}
+	}
+	return found
+}
+
 // resolveSilence announces the end of a silence or maintenance. e has announced its start.
 func (nf *notifier) resolveSilence(now time.Time, e notify.Event, r store.Remark) {
 	facts := nf.silenceFacts(now, r)
@@ -126,13 +151,25 @@ func (nf *notifier) resolveSilence(now time.Time, e notify.Event, r store.Remark
 		return other.IsActive(now) && (len(r.Services) == 0 || slices.ContainsFunc(r.Services, other.Covers))
 	})
 
+	open := nf.Store.Incidents(0)
 	for _, s := range nf.Node.Roster.Services {
-		if r.Covers(s.Name) && nf.decider.selectDown(s.Provider, []string{s.Name}) != nil {
-			facts.Failing = append(facts.Failing, incident.FlowOf(nf.Node.Roster, s.Name))
+		if !r.Covers(s.Name) || r.IsRetroactive() {
+			continue
+		}
+
+		flow := incident.FlowOf(nf.Node.Roster, s.Name)
+		switch status := nf.decider.serviceStatus(s, open); {
+		case nf.decider.selectDown(s.Provider, []string{s.Name}) != nil:
+			facts.Failing = append(facts.Failing, flow)
+		case status.IsFailing():
+			facts.Degraded = append(facts.Degraded, flow)
+		case status.State == api.Blind:
+			facts.Untested = append(facts.Untested, flow)
 		}
 	}
 
 	e.At = now
+	e.IsBadNews = facts.Failing != nil || facts.Degraded != nil || facts.Untested != nil
 	e.SetText(facts.Ended())
 	nf.resolveAnnouncement(now, e)
 }

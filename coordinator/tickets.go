@@ -30,7 +30,8 @@ func (c *Coordinator) watchHealth(ctx context.Context) {
 			Zone:      nf.Zone,
 			Incidents: nf.Store.IncidentsWith(incidentsShown, mayHaveTicket),
 
-			HasReadFeeds: c.feeds.HasRead,
+			WaitingAlerts: nf.pipeline.ListWaitingAlerts(now),
+			HasReadFeeds:  c.feeds.HasRead,
 		}
 		view.Declared = c.followNotices(now, view.Incidents)
 		obstacles := listObstacles(nf.Node.Judge())

@@ -103,6 +103,16 @@ func alertsByService(f *config.File, r *roster.Roster) map[string]config.Alerts 
 	return alerts
 }
 
+// listPagers returns the destinations at which people may be able to acknowledge an alert.
+func listPagers(n *config.Node) (names []string) {
+	for _, d := range n.Destinations {
+		if d.Type.MayBePager() && !n.File.AlertsAreTickets() {
+			names = append(names, d.Name)
+		}
+	}
+	return names
+}
+
 // reminderIntervals returns alerts.repeat for each service.
 func reminderIntervals(f *config.File, r *roster.Roster) map[string]time.Duration {
 	intervals := map[string]time.Duration{}

@@ -111,6 +111,9 @@ type Event struct {
 	Details   map[string]any `json:"details,omitempty"`   // for people
 	Links     []Link         `json:"links,omitempty"`
 
+	// IsBadNews is set on a resolve that must not look like a recovery, such as the end of a silence while mail fails.
+	IsBadNews bool `json:"bad_news,omitempty"`
+
 	// Earlier holds the alert's earlier triggers that may have reached a destination, oldest
 	// first. The pipeline fills it in.
 	Earlier []Event `json:"-"`
@@ -162,6 +165,9 @@ func (e Event) Heading() string {
 	}
 	return e.Title
 }
+
+// IsGoodNews reports whether a chat room should show the event in green.
+func (e Event) IsGoodNews() bool { return e.Action == store.Resolve && !e.IsBadNews }
 
 // Status returns "resolved", or the severity: "critical", "update, critical".
 func (e Event) Status() string {
@@ -312,6 +318,9 @@ type Error struct {
 	Rejected   bool          // the event was certainly not accepted
 	RetryAfter time.Duration // the pause that the destination asked for, or 0
 	Err        error
+
+	// Answer is what tickets and the status page show of the failure. If it is empty, they show Err.
+	Answer string
 }
 
 func (e *Error) Error() string { return e.Err.Error() }

@@ -12,6 +12,7 @@ import (
 	"mailquorum/internal/api"
 	"mailquorum/internal/cluster/wire"
 	"mailquorum/internal/roster"
+	"mailquorum/probes"
 )
 
 // maxReceipts limits the receipts that are kept per coordinator.
@@ -81,6 +82,8 @@ func decodeReceipt(e wire.Envelope, cluster string) (store.Receipt, error) {
 
 		FirstSummary: m.FirstSummary,
 		Unconfirmed:  m.Unconfirmed,
+		Retrying:     time.Duration(m.Retrying) * time.Millisecond,
+		Answer:       probes.Clean(m.Answer),
 	}
 
 	switch {
@@ -97,11 +100,13 @@ func decodeReceipt(e wire.Envelope, cluster string) (store.Receipt, error) {
 	return r, nil
 }
 
-// publishReceipt signs, gossips and saves an intent or receipt. It gossips first, so that a
+// publishReceipt signs, gossips and saves an intent from nextIntent, or its result. It gossips first, so that a
 // slow disk does not make the next coordinator send as well.
 func (p *Pipeline) publishReceipt(r store.Receipt) {
 	now := time.Now()
-	r.At = now.UTC().Truncate(time.Millisecond)
+	at := now.UTC().Truncate(time.Millisecond)
+	r.Retrying += max(0, at.Sub(r.At))
+	r.At = at
 	r.Seen = now
 	r.Raw = p.cfg.Seal(wire.Marshal(&wire.Receipt{
 		Alert:       r.Alert.ToWire(),
@@ -117,6 +122,8 @@ func (p *Pipeline) publishReceipt(r store.Receipt) {
 
 		FirstSummary: r.FirstSummary,
 		Unconfirmed:  r.Unconfirmed,
+		Retrying:     r.Retrying.Milliseconds(),
+		Answer:       r.Answer,
 	}))
 
 	p.cfg.Gossip(r.Raw)

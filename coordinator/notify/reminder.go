@@ -12,7 +12,8 @@ import (
 // This file reminds chat rooms of an alert. A reminder is worth nothing once it is late, so it has no place in the
 // outbox. All coordinators count the reminders from the receipt of the alert, and so agree on when each is due. Each
 // minute belongs to one of them, which sends a reminder that is due unless it has a receipt for it. An attempt ends
-// well within that minute, so no intent is needed.
+// well within that minute, so no intent is needed. The message that ends the reminders, because somebody has
+// acknowledged the alert, takes the same way.
 
 // reminderGrace is how late a reminder may be, so that the next coordinators can stand in for one that fails.
 const reminderGrace = 10 * time.Minute
@@ -48,13 +49,17 @@ func (p *Pipeline) ListAudiences(alerts []api.AlertID, services []string) (out [
 // firstAccepted returns when a destination first accepted an alert, or zero. A nil destination selects all.
 func firstAccepted(receipts []store.Receipt, to Destination) (first time.Time) {
 	for _, r := range receipts {
-		isAlert := r.Action == store.Trigger && !r.IsOfTicket() && !r.IsReminder()
 		isSelected := to == nil || r.Destination == to.Name()
-		if isAlert && isSelected && r.State == store.Sent && (first.IsZero() || r.At.Before(first)) {
+		if isOfAlert(r) && isSelected && r.State == store.Sent && (first.IsZero() || r.At.Before(first)) {
 			first = r.At
 		}
 	}
 	return first
+}
+
+// isOfAlert reports whether a receipt is for a trigger that should wake somebody.
+func isOfAlert(r store.Receipt) bool {
+	return r.Action == store.Trigger && !r.IsOfTicket() && !r.IsRoomMessage()
 }
 
 // selectAlerted returns those of the services whose outages a destination gets as alerts, if only as a stand-in.
@@ -70,12 +75,7 @@ func (p *Pipeline) selectAlerted(to Destination, services []string) []string {
 // DueReminder returns when a reminder became due that this coordinator should send now, given the time between two
 // reminders. It returns false if there is none. Call it at the start of each period of MinuteTurns, by the clock.
 func (p *Pipeline) DueReminder(now time.Time, a Audience, repeat time.Duration) (due time.Time, ok bool) {
-	// After a start, the others' receipts come after two lookups, which may both be slow.
-	isSettled := now.Sub(p.started) >= 2*p.timing.Settle || len(p.coordinators) == 1
-	minute := MinuteTurns * p.timing.Rank
-	turn := now.Add(minute/2).UnixNano() / int64(minute)
-	isMyMinute := p.coordinators[turn%int64(len(p.coordinators))] == p.cfg.Self
-	if !isSettled || !isMyMinute || now.Sub(a.Since) < repeat {
+	if !p.isMyMinute(now) || now.Sub(a.Since) < repeat {
 		return time.Time{}, false
 	}
 
@@ -89,13 +89,37 @@ func (p *Pipeline) DueReminder(now time.Time, a Audience, repeat time.Duration) 
 	return due, !isLate && !isSent
 }
 
-// Remind sends a reminder, and blocks for up to AttemptLasts. It publishes a receipt unless the room has certainly not
-// accepted the reminder, because a missed one does less harm than a second copy.
+// IsAcknowledgementDue reports whether this coordinator should tell a room now that its alert has been acknowledged.
+// Call it like DueReminder.
+func (p *Pipeline) IsAcknowledgementDue(now time.Time, a Audience) bool {
+	sent := sentReceipts(p.cfg.Store.ListReceipts(a.Alert), store.AcknowledgementID(a.Alert), a.Room)
+	return len(sent) == 0 && p.isMyMinute(now)
+}
+
+func (p *Pipeline) isMyMinute(now time.Time) bool {
+	// After a start, the others' receipts come after two lookups, which may both be slow.
+	isSettled := now.Sub(p.started) >= 2*p.timing.Settle || len(p.coordinators) == 1
+	minute := MinuteTurns * p.timing.Rank
+	turn := now.Add(minute/2).UnixNano() / int64(minute)
+	return isSettled && p.coordinators[turn%int64(len(p.coordinators))] == p.cfg.Self
+}
+
+// Remind sends a reminder, and blocks for up to AttemptLasts.
 func (p *Pipeline) Remind(ctx context.Context, a Audience, e Event) {
+	p.sendToRoom(ctx, a, store.ReminderID(a.Alert), e)
+}
+
+// SendAcknowledgement tells a room who has acknowledged its alert, and blocks for up to AttemptLasts.
+func (p *Pipeline) SendAcknowledgement(ctx context.Context, a Audience, e Event) {
+	p.sendToRoom(ctx, a, store.AcknowledgementID(a.Alert), e)
+}
+
+// sendToRoom publishes a receipt unless the room has certainly not accepted the message, because a missed one does less
+// harm than a second copy.
+func (p *Pipeline) sendToRoom(ctx context.Context, a Audience, id store.JobID, e Event) {
 	ctx, done := p.outliveShutdown(ctx)
 	defer done()
 
-	id := store.ReminderID(a.Alert)
 	err := p.sendOnce(ctx, a.Room, e)
 	if err == nil || !err.Rejected {
 		receipt := p.ledger.nextIntent(id, a.Room)
@@ -103,11 +127,11 @@ func (p *Pipeline) Remind(ctx context.Context, a Audience, e Event) {
 		p.publishReceipt(receipt)
 	}
 
-	p.cfg.Observe(a.Room.Name(), store.ReminderRevision, describeResult(err))
+	p.cfg.Observe(a.Room.Name(), id.Revision, describeResult(err))
 	log := p.cfg.Log.With("key", a.Alert.Key(), "destination", a.Room.Name())
 	if err != nil {
-		log.Warn("reminder not sent", "result", describeResult(err), "err", err)
+		log.Warn(id.Revision+" not sent", "result", describeResult(err), "err", err)
 		return
 	}
-	log.Info("reminder sent")
+	log.Info(id.Revision + " sent")
 }

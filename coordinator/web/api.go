@@ -96,7 +96,7 @@ func (s *server) apiEndpoints() []endpoint {
 		path:   "/api/v1/remarks",
 		about: "Add a remark at all coordinators; needs the token, or a login, which then names the author. " +
 			"A domain among the services stands for all of its mail. A silence, maintenance or test alert needs from and until. " +
-			"Only the pager can add one of the kind alert_acknowledged",
+			"One of the kind alert_acknowledged needs an incident with an open alert",
 		body:   api.Remark{},
 		answer: api.Remark{},
 		handle: s.postRemark,

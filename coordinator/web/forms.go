@@ -128,7 +128,7 @@ func listCoverages(domains []api.Domain, in *api.Incident) (list []choice) {
 	}
 
 	if affected != nil {
-		label := "This incident: " + wording.NameCoverage(domains, api.Remark{Services: affected})
+		label := "All alerts for " + wording.NameCoverage(domains, api.Remark{Services: affected})
 		list = slices.Insert(list, 0, choice{Value: strings.Join(affected, " "), Label: label})
 	}
 	return slices.Concat(list, []choice{{Label: "All domains"}}, directions)

@@ -98,7 +98,7 @@ func TestFormsOfferDomains(t *testing.T) {
 	wantTexts(t, "forms for d3.test", getAs(h, "ann", "/act/?domain=d3.test"),
 		[]string{`<option value="d3.test" selected>d3.test<`, `<option value="">All domains`})
 	wantTexts(t, "forms for the incident", getAs(h, "ann", actPath),
-		[]string{"This incident: inbound mail of 12 domains"})
+		[]string{"All alerts for inbound mail of 12 domains"})
 }
 
 func TestFormsMakeRemarksOfTheUser(t *testing.T) {

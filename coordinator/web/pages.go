@@ -51,7 +51,7 @@ type answer struct {
 	Incident  *api.Incident
 	Now       time.Time
 	Root      string
-	IsAtPager bool      // some pager has accepted its alert
+	IsAtPager bool      // some pager has accepted its alert, and has not reported an acknowledgement
 	Silenced  time.Time // until when a silence or maintenance covers all its services; zero: none does
 	Where     string    // the mail stops, if the headline does not say that
 	Affected  string    // the domains
@@ -59,6 +59,10 @@ type answer struct {
 	Contacts  []contact // one of them is at fault; call the first one first
 	QueueID   string    // of a mail that the provider holds
 	Links     []notify.Link
+	Waiting   []string // says which destinations do not accept its alert
+
+	AcknowledgedBy string
+	CanAcknowledge bool // it has an open alert that nobody has acknowledged
 }
 
 // Confirmation says when the incident was detected, and when its provider confirmed it.
@@ -174,9 +178,7 @@ func (s *server) answerIncident(f frame, st api.Status, in api.Incident) answer 
 			a.Silenced = q.Until
 		}
 	}
-	a.IsAtPager = slices.ContainsFunc(in.Timeline, func(e api.Event) bool {
-		return e.What == api.Alerted && slices.Contains(s.Pagers, e.Via)
-	})
+	s.addAlerts(&a, st, in)
 	if in.State == api.IncidentOpen && in.Lead != "" {
 		a.Headline = in.Lead
 		a.Where = wording.Headline(in) + "."
@@ -226,6 +228,29 @@ func (s *server) answerIncident(f frame, st api.Status, in api.Incident) answer 
 		a.QueueID = findOldestHeld(v, in.Onset, st.Now)
 	}
 	return a
+}
+
+// addAlerts adds to an answer what has become of its incident's alerts.
+func (s *server) addAlerts(a *answer, st api.Status, in api.Incident) {
+	if whole, ok := s.source.Incident(in.ID); ok && len(whole.Services) > len(in.Services) {
+		in = whole // one domain's part of it lacks the alerts
+	}
+
+	isOfOther := func(w api.WaitingAlert) bool { return w.Incident != in.ID }
+	st.WaitingAlerts = slices.DeleteFunc(slices.Clone(st.WaitingAlerts), isOfOther)
+	a.Waiting = wording.WaitingAlerts(st)
+
+	newest := api.Event{By: in.AcknowledgedBy} // somebody else may have taken over
+	for _, e := range in.Timeline {
+		if e.What == api.Acknowledged && !e.At.Before(newest.At) {
+			newest = e
+		}
+	}
+	a.AcknowledgedBy = newest.By
+
+	_, isAcknowledged := in.FindAcknowledgement(in.LastAlert())
+	a.CanAcknowledge = in.HasOpenAlert() && !isAcknowledged
+	a.IsAtPager = in.AlertedThrough(s.Pagers) != nil && !slices.ContainsFunc(in.Timeline, api.Event.IsFromPager)
 }
 
 // findOldestHeld returns the queue ID of the oldest recent canary that a provider has held since an onset, or "".

@@ -201,6 +201,7 @@ var templateFuncs = template.FuncMap{
 	"join":           func(names []string) string { return strings.Join(names, ", ") },
 	"figures":        wording.IncidentFigures,
 	"mailSummary":    wording.MailSummary,
+	"waitingAlerts":  wording.WaitingAlerts,
 	"backlog":        wording.DescribeBacklog,
 	"loss":           wording.JudgeLoss,
 	"responsibility": wording.Responsibility,

@@ -3,6 +3,7 @@ package api
 import (
 	"cmp"
 	"fmt"
+	"time"
 
 	"mailquorum/internal/cluster/wire"
 )
@@ -81,6 +82,15 @@ func AlertFromWire(w wire.Alert) AlertID {
 
 // IncidentID returns the name under which people find an incident: "SUBJECT/EPOCH".
 func IncidentID(s Subject, epoch uint64) string { return fmt.Sprintf("%s/%d", s, epoch) }
+
+// WaitingAlert is an alert that is due, and that a destination has failed to accept. The coordinators keep trying.
+type WaitingAlert struct {
+	Incident    string    `json:"incident"`
+	Destination string    `json:"destination"`
+	Answer      string    `json:"answer,omitempty"`  // to the last attempt, or the connection's error; without secrets
+	Since       time.Time `json:"since"`             // the first attempt
+	IsUnheard   bool      `json:"unheard,omitempty"` // no other destination has accepted it either
+}
 
 // DrillResult is one entry of GET /api/v1/drills/<ID of the remark>: what became of one coordinator's alert
 // at one destination.

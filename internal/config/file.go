@@ -96,7 +96,7 @@ type File struct {
 	// Default: none, with a warning.
 	Controls []string `yaml:"controls,omitempty"`
 
-	// DeadMan pings a service that alerts you when the monitor stops. Default: none.
+	// DeadMan pings a service that alerts you when the monitor stops, or cannot deliver an alert. Default: none.
 	DeadMan *DeadMan `yaml:"dead_man,omitempty"`
 
 	// HostSecrets lists the secrets that are not in secrets/, because each host has its own,
@@ -140,7 +140,8 @@ type File struct {
 }
 
 // DeadMan is a service such as healthchecks.io or Dead Man's Snitch. Each coordinator sends it empty
-// POSTs while it is working and gets reports from enough regions. The secret dead-man is the URL. With
+// POSTs while it is working and gets reports from enough regions. The pings also stop while an alert has been
+// due for five minutes and no destination has accepted it. The secret dead-man is the URL. With
 // dead-man.REGION, a coordinator has its own.
 type DeadMan struct {
 	// Every is the time between two pings. Default: 1m.

@@ -67,7 +67,7 @@ type Alerts struct {
 	Slow *time.Duration `yaml:"slow,omitempty"`
 
 	// Repeat is how often the chat rooms that got an alert are reminded of it while its mail still fails, at least 5m.
-	// With 0s, they get no reminders. A silence pauses them, and an acknowledgement in PagerDuty ends them. Default: 1h.
+	// With 0s, they get no reminders. A silence pauses them, and an acknowledgement ends them. Default: 1h.
 	Repeat *time.Duration `yaml:"repeat,omitempty"`
 }
 

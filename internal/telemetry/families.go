@@ -126,11 +126,11 @@ var Families = []Family{
 
 	// The monitor itself.
 	{"mailquorum_notifications_total", Counter, []string{"destination", "action", "result"},
-		"Attempts to notify, by action (trigger, resolve, reminder) and result (sent, failed, refused)."},
+		"Attempts to notify, by action (trigger, resolve, reminder, acknowledgement) and result (sent, failed, refused)."},
 	{"mailquorum_notifications_waiting", Gauge, nil,
 		"Notifications that are due, and that their destination has not accepted yet."},
 	{"mailquorum_dead_man_pings_total", Counter, []string{"result"},
-		"Dead-man switch pings: sent, failed, or withheld because this node is unhealthy."},
+		"Dead-man switch pings: sent, failed, or withheld because this node is unhealthy or an alert reaches nobody."},
 	{"mailquorum_node_reporting", Gauge, []string{"node"},
 		"1 while this coordinator has a fresh report of another node."},
 	{"mailquorum_history_lag_seconds", Gauge, []string{"node"},

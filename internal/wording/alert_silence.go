@@ -2,6 +2,7 @@ package wording
 
 import (
 	"fmt"
+	"slices"
 	"time"
 
 	"mailquorum/internal/api"
@@ -17,6 +18,8 @@ type SilenceFacts struct {
 
 	IsOverlapped bool      // another one still covers some of its mail
 	Failing      MailFlows // those of its services that have an outage now
+	Degraded     MailFlows // those that are delayed, or of which a small part fails
+	Untested     MailFlows // those that the monitor cannot test
 }
 
 func (s SilenceFacts) scope() string {
@@ -86,6 +89,30 @@ func (s SilenceFacts) Ended() Notification {
 	if s.Failing != nil {
 		n = n.addingOr(Capitalize(s.Failing.String())+" is still failing.", "Mail is still failing.")
 	}
+	if s.Degraded != nil {
+		n = n.adding(Capitalize(s.Degraded.String()) + " is still delayed or partly failing.")
+	}
+	if s.Untested != nil {
+		n = n.adding("The monitor cannot test " + s.Untested.String() + ".")
+	}
+	return n
+}
+
+// WithSilences adds to the resolve of an incident until when the alerts for its mail stay off.
+func (n Notification) WithSilences(silences []SilenceFacts) Notification {
+	if len(silences) == 0 {
+		return n
+	}
+
+	var sentences []string
+	for _, s := range silences {
+		sentences = append(sentences, fmt.Sprintf("A %s keeps the alerts for %s off until %s, even if mail stops again.",
+			s.Kind, s.scope(), timeOfDay(s.Until, s.Now))+onlyIf(!s.IsFromFile(), " To end it, run `"+s.EndHint()+"`."))
+	}
+	n.Details = slices.Concat(api.Shorten(sentences, "`mailquorum status` lists %d more."), n.Details)
+
+	last := slices.MaxFunc(silences, func(a, b SilenceFacts) int { return a.Until.Compare(b.Until) })
+	n.Summary = n.adding("Alerts for " + last.scope() + " stay off until " + timeOfDay(last.Until, last.Now) + ".").Summary
 	return n
 }
 

@@ -21,6 +21,7 @@ const (
 	announcementEnded = "announcement-ended"
 	markWithdrawn     = "unmarked"
 	timeWithdrawn     = "unconfirmed"
+	notAtPager        = "acknowledged-here"
 )
 
 // NotSaved is the key in Confirmations for any remark that is in effect, but not on the disk yet.
@@ -41,6 +42,8 @@ func FormOutcome(r api.Remark) string {
 		return timeWithdrawn
 	case r.Kind == api.End && r.Withdraws:
 		return announcementEnded
+	case r.Kind == api.Acknowledged && len(r.Pagers) > 0:
+		return notAtPager
 	}
 	return r.Kind
 }
@@ -64,6 +67,10 @@ var Confirmations = map[string]string{
 	api.Silence:     "The silence was saved.",
 	api.Maintenance: "The maintenance was saved.",
 	api.End:         "The silence or maintenance was ended.",
+
+	api.Acknowledged: "The alert was acknowledged. " + RemindersEnd,
+	notAtPager: "The alert was acknowledged here, but not in your pager, so acknowledge it there too. " +
+		RemindersEnd,
 }
 
 // Announcement reminds administrators of an announcement that is still public. since is its time, as they read it.

@@ -11,21 +11,38 @@ import (
 	"mailquorum/internal/duration"
 )
 
-// Reminder words a short reminder for a chat room. alert is the text that the incident's alert would have now.
-func Reminder(alert Notification, in api.Incident, now time.Time) Notification {
+// Reminder words a short reminder for a chat room. alert is the text that the incident's alert would have now. pagers
+// are the destinations that have the alert too, and may escalate it.
+func Reminder(alert Notification, in api.Incident, now time.Time, pagers ...string) Notification {
 	_, label, _ := strings.Cut(alert.Title, ": ")
 	n := Notification{Title: "Reminder: " + cmp.Or(label, alert.Title), Summary: alert.Summary}
 
-	scope := in.Provider
-	if domains, affected := in.AffectedDomains(); affected == 1 {
-		scope = domains[0]
-	}
 	age := duration.Format(now.Sub(in.Onset).Truncate(time.Minute), duration.Words)
 	n.Details = []string{
 		paragraphOf("The incident "+in.ID+" began "+age+" ago.", onlyIf(in.IsDelivery(), describeMailSoFar(in.Tally))),
-		"To pause these reminders, run `mailquorum silence " + scope + " --for 2h`.",
+		paragraphOf("To end these reminders, run `mailquorum incidents acknowledge "+in.ID+"`.", NotAtPagers(pagers)),
 	}
 	return n
+}
+
+// RemindersEnd says what an acknowledgement does.
+const RemindersEnd = "This ends the reminders of the incident's alerts so far, in every chat room. " +
+	"A later alert has reminders again."
+
+// NotAtPagers warns that an acknowledgement does not reach these destinations. It returns "" if there are none.
+func NotAtPagers(pagers []string) string {
+	return onlyIf(len(pagers) > 0,
+		"The acknowledgement does not reach your pager ("+someOf(pagers)+"), so acknowledge the alert there too.")
+}
+
+// Acknowledgement tells a chat room who has acknowledged an incident's alert. pagers is as for Reminder.
+func Acknowledgement(in api.Incident, e api.Event, pagers []string) Notification {
+	comment, hasComment := strings.CutPrefix(e.Text, "by "+e.By+": ")
+	return newNotification("Acknowledged: "+incidentSubject(in, in.Services),
+		[]string{e.By + " has acknowledged the alert for " + in.ID + "."},
+		onlyIf(hasComment, "Their comment: "+comment),
+		RemindersEnd,
+		onlyIf(!slices.ContainsFunc(in.Timeline, api.Event.IsFromPager), NotAtPagers(pagers)))
 }
 
 // describeMailSoFar says how many test messages of an open incident have not got through. It is empty if none is known.

@@ -29,7 +29,7 @@ func TestReminder(t *testing.T) {
 			"Reminder: example.com, inbound",
 			"example.com: inbound mail is stuck.",
 			strings.TrimSpace("The incident delivery/mimecast/1 began 2 hours 4 minutes ago. " + want),
-			"To pause these reminders, run `mailquorum silence example.com --for 2h`.",
+			"To end these reminders, run `mailquorum incidents acknowledge delivery/mimecast/1`.",
 		}, "\n")
 		if got := Reminder(alert, in, now).String(); got != want {
 			t.Errorf("got:\n%s\nwant:\n%s", got, want)

@@ -183,6 +183,12 @@ func TestARoomIsRemindedThatTheMonitorCannotTest(t *testing.T) {
 		b.Tenant.CutIMAP()
 		b.awaitText(45*time.Minute, 1, "error: *Reminder: ")
 		b.Log(b.findPosts("error: *Reminder: ")[0].Text)
+
+		b.silenceAll(3 * time.Minute)
+		b.awaitText(6*time.Minute, 1, silenceEndMark)
+		if end := b.findPosts(silenceEndMark)[0]; end.Color == "good" {
+			b.Errorf("the monitor still cannot test, but this is green: %s", end.Text)
+		}
 	})
 }
 

@@ -107,9 +107,9 @@ func TestNoAcknowledgementIsPublic(t *testing.T) {
 		b.awaitAlerts(7*time.Minute, b.Pager, api.SubjectDelivery, 1, open)
 		time.Sleep(5 * time.Minute)
 
-		if _, err := b.coordinator("eu-west").AddRemark(api.Remark{Kind: api.Acknowledged, Incident: id, Author: "ann"}); err == nil {
-			b.Error("a person has acknowledged the alert at the monitor, want that only from PagerDuty")
-		}
+		_, err := b.coordinator("eu-west").AddRemark(api.Remark{Kind: api.Acknowledged, Incident: id, Author: "joan"})
+		b.must(err)
+		time.Sleep(time.Second)
 		b.coordinator("us-east").AcknowledgeNotification("m1", func(api.AlertID) bool { return true }, "", "jane", time.Now())
 
 		// The time is recorded, corrected to a later one, and withdrawn, each at another host.
@@ -127,7 +127,7 @@ func TestNoAcknowledgementIsPublic(t *testing.T) {
 			}
 			b.wantText("/", "Who is on it jane")
 			for _, path := range []string{publicView, "/public/", "/public/feed.atom"} {
-				b.wantNoText(path, "provider", "working on it", "jane")
+				b.wantNoText(path, "provider", "working on it", "jane", "joan")
 			}
 		}
 		b.wantText("/reports/"+id, "later corrected or withdrawn", "Nobody has noted whether the provider confirmed")

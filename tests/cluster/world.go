@@ -272,8 +272,9 @@ type Room struct {
 
 // Post is a message in a chat room.
 type Post struct {
-	At   time.Time
-	Text string // see Room.Messages
+	At    time.Time
+	Text  string // see Room.Messages
+	Color string // "good", "warning" or "danger"
 }
 
 // ServeHTTP takes a message in Slack's format.
@@ -285,7 +286,7 @@ func (r *Room) ServeHTTP(w http.ResponseWriter, req *http.Request) {
 
 	var message struct {
 		Text        string
-		Attachments []struct{ Text, Footer string }
+		Attachments []struct{ Text, Footer, Color string }
 	}
 	if err := json.NewDecoder(req.Body).Decode(&message); err != nil || len(message.Attachments) != 1 {
 		http.Error(w, "invalid_payload", http.StatusBadRequest)
@@ -295,7 +296,8 @@ func (r *Room) ServeHTTP(w http.ResponseWriter, req *http.Request) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	details := message.Attachments[0]
-	r.posts = append(r.posts, Post{time.Now(), details.Footer + ": " + message.Text + "\n" + details.Text})
+	text := details.Footer + ": " + message.Text + "\n" + details.Text
+	r.posts = append(r.posts, Post{time.Now(), text, details.Color})
 }
 
 // Messages returns the texts so far, oldest first. Each begins with its status, as in "update, critical: ", and has its

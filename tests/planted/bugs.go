@@ -165,6 +165,22 @@ var otherBugs = []bug{
 		run:      "^TestCheckQuorumNeedsAQuorum$",
 	},
 	{
+		name:     "second fault: any relay's bounce without Remote-MTA is the next server's",
+		file:     "probes/concern.go",
+		old:      `sesDeliverer.MatchString(reporter)`,
+		new:      `reporter != ""`,
+		packages: "./agent/region",
+		run:      "^TestFactsDecideABounceBeforeItsWords$",
+	},
+	{
+		name:     "second fault: the pings go on while nobody accepts an alert",
+		file:     "daemon/coordinator.go",
+		old:      `Coordinator.CheckAlerting`,
+		new:      `Coordinator.CheckQuorum`,
+		packages: "./tests/cluster",
+		run:      "^TestThePingsGoOnWhileNoAlertIsDue$",
+	},
+	{
 		name:     "wiring: a silence holds before its start",
 		file:     "internal/api/api.go",
 		old:      `!now.Before(r.From) && `,

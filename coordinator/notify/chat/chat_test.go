@@ -167,3 +167,14 @@ func findTexts(value any) (texts string) {
 	}
 	return texts
 }
+
+func TestBadNewsIsNotGreen(t *testing.T) {
+	for green, format := range map[string]Format{`"good"`: Slack, `"Good"`: Teams} {
+		for _, isBad := range []bool{false, true} {
+			body, err := json.Marshal(format(notify.Event{Action: "resolve", Severity: notify.Info, IsBadNews: isBad}))
+			if err != nil || strings.Contains(string(body), green) == isBad {
+				t.Errorf("bad news: %v, and the message is %s (%v)", isBad, body, err)
+			}
+		}
+	}
+}

@@ -4,7 +4,6 @@ import (
 	"strings"
 
 	"mailquorum/coordinator/notify"
-	"mailquorum/coordinator/records/store"
 )
 
 type slackMessage struct {
@@ -29,7 +28,7 @@ const maxSlackText = 1800
 func Slack(e notify.Event) any {
 	color := "danger"
 	switch {
-	case e.Action == store.Resolve:
+	case e.IsGoodNews():
 		color = "good"
 	case e.Severity == notify.Warning || e.Severity == notify.Info:
 		color = "warning"

@@ -4,7 +4,6 @@ import (
 	"fmt"
 
 	"mailquorum/coordinator/notify"
-	"mailquorum/coordinator/records/store"
 )
 
 // Teams is the Format of a workflow in Microsoft Teams with the trigger "When a Teams webhook request is received". The
@@ -27,7 +26,7 @@ const (
 func buildCard(e notify.Event) object {
 	color := "Attention"
 	switch {
-	case e.Action == store.Resolve:
+	case e.IsGoodNews():
 		color = "Good"
 	case !e.Severity.IsAbove(notify.Warning):
 		color = "Warning"

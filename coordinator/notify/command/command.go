@@ -85,6 +85,7 @@ func (d *Destination) Send(ctx context.Context, e notify.Event) error {
 
 	output := cmp.Or(probes.Clean(strings.TrimSpace(string(out.kept))), "it printed nothing")
 	fail := &notify.Error{Err: fmt.Errorf("running %s: %w: %s", d.program, cmp.Or(context.Cause(ctx), err), output)}
+	fail.Answer = cmp.Or(context.Cause(ctx), err).Error() // the output may have secrets that only the program knows
 	if exit, ok := errors.AsType[*exec.ExitError](err); ok {
 		code := exit.ExitCode()
 		fail.Permanent = code == exUsage || code == exDataErr

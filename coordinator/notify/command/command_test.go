@@ -155,3 +155,10 @@ func TestWhatGoesOnInTheBackgroundIsAccepted(t *testing.T) {
 		t.Errorf("error of Send when the program exits 0 and leaves a child behind = %v, want nil", err)
 	}
 }
+
+func TestPagesDoNotShowWhatTheProgramPrints(t *testing.T) {
+	err := script(t, "echo its own secret; exit 1").Send(t.Context(), event())
+	if got := err.(*notify.Error).Answer; got != "exit status 1" {
+		t.Errorf("the answer is %q, want only the exit status", got)
+	}
+}

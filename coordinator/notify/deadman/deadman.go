@@ -1,6 +1,6 @@
 // Package deadman pings a dead-man switch: a service that alerts people when the pings stop.
 // The coordinator pings only while it is healthy. A missing ping therefore covers a failure
-// of the process, the host, the network or too many regions.
+// of the process, the host, the network or too many regions, and an alert that no destination accepts.
 package deadman
 
 import (
@@ -18,8 +18,7 @@ type Config struct {
 	Post  post.Config
 	Every time.Duration // zero: 60s
 
-	// Well returns nil while the coordinator decides and hears a quorum of regions. It must not
-	// block.
+	// Well returns nil while people would hear of an outage. It must not block.
 	Well func() error
 
 	// Observe gets "sent", "withheld" or "failed" for each period, and the reason unless it is "sent". It may be nil.

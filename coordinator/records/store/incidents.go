@@ -310,6 +310,7 @@ func applyRemark(in *api.Incident, r Remark) {
 			in.ProviderConfirmed = time.Time{}
 		}
 	case api.Acknowledged:
+		e.LastAlert = r.LastAlert
 		if setEarliest(&in.Acknowledged, r.At) {
 			in.AcknowledgedBy = r.Author
 		}

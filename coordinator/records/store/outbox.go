@@ -51,6 +51,19 @@ func ReminderID(alert api.AlertID) JobID {
 // IsReminder reports whether the ID is a ReminderID.
 func (a JobID) IsReminder() bool { return a == ReminderID(a.Alert) }
 
+// AcknowledgementRevision is the revision in an AcknowledgementID.
+const AcknowledgementRevision = "acknowledgement"
+
+// AcknowledgementID returns the ID in the receipts of the message that tells a chat room who has acknowledged an alert.
+// Like a ReminderID, it has the form of a repeated trigger.
+func AcknowledgementID(alert api.AlertID) JobID {
+	return JobID{Alert: alert, Action: Trigger, Revision: AcknowledgementRevision, Round: 1}
+}
+
+// IsRoomMessage reports whether the ID is a ReminderID or an AcknowledgementID. Their receipts say Sent even if the
+// room has not answered.
+func (a JobID) IsRoomMessage() bool { return a.IsReminder() || a == AcknowledgementID(a.Alert) }
+
 func (a JobID) compare(b JobID) int {
 	return cmp.Or(a.Alert.Compare(b.Alert), cmp.Compare(a.Action, b.Action),
 		cmp.Compare(a.Revision, b.Revision), cmp.Compare(a.Round, b.Round))
@@ -178,12 +191,27 @@ type Receipt struct {
 
 	FirstSummary string `json:"FirstSummary,omitempty"` // with which the alert was opened at the destination
 	Unconfirmed  uint32 `json:"Unconfirmed,omitempty"`  // how many attempts have set Maybe; 0.5.0 does not count them
+
+	// The receipts of 0.7.0 lack these.
+	Retrying time.Duration `json:"Retrying,omitempty"` // from the signer's first attempt until At
+	Answer   string        `json:"Answer,omitempty"`   // to the last attempt that failed, without secrets
 }
 
 // HasFailed reports whether the receipt shows a failed attempt. The intent of a retry replaces that receipt.
 func (r Receipt) HasFailed() bool {
 	isRetry := r.State == Intent && r.Attempt > 1
 	return r.State == Failed || isRetry
+}
+
+// NewestAnswer returns a destination's answer to the newest attempt that has failed there, or "" if none is known.
+func NewestAnswer(receipts []Receipt, destination string) string {
+	var newest Receipt
+	for _, r := range receipts {
+		if r.Destination == destination && r.HasFailed() && r.Answer != "" && r.Seen.After(newest.Seen) {
+			newest = r
+		}
+	}
+	return newest.Answer
 }
 
 // isNewerThan orders the versions of a receipt: Sent wins, then the later attempt, then the

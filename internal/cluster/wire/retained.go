@@ -102,6 +102,10 @@ type Receipt struct {
 	Alert        Alert  `cbor:"11,keyasint"`
 	FirstSummary string `cbor:"12,keyasint,omitempty"` // with which the alert was opened at the destination
 	Unconfirmed  uint32 `cbor:"13,keyasint,omitempty"` // how many attempts have set Maybe; 0.5.0 does not count them
+
+	// 0.7.0 does not send these.
+	Retrying int64  `cbor:"14,keyasint,omitempty"` // milliseconds from the first attempt until At
+	Answer   string `cbor:"15,keyasint,omitempty"` // to the last attempt that failed, without secrets
 }
 
 // Alert identifies the alert of a receipt. The fields are those of api.AlertID.

@@ -63,6 +63,10 @@ await expectPage(visitor, /began at 11:0\d.*We have called the provider\./);
 assert.doesNotMatch(await readText(visitor), /\bann\b/);
 
 await phone.goto(act);
+await press("button", "Acknowledge");
+await expectPage(phone, /^The alert was acknowledged here, but not in your pager/, /Who is on it ann/);
+
+await phone.goto(act);
 await phone.locator("#note textarea").fill("Ticket 4711 at Acme");
 await press("button", "Add the note");
 await expectPage(phone, /^Your note was added/);
