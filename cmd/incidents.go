@@ -121,7 +121,7 @@ func writeIncidents(w io.Writer, all []api.Incident, zone *time.Location) {
 	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(t, "INCIDENT\tKIND\tSTATE\tONSET\tOPENED\tDOWNTIME\tMESSAGES\tLATE\tNOT ARRIVED\tREFUSED\tLOST")
 	for _, i := range all {
-		fmt.Fprintf(t, "%s\t%s\t%s\t%s\t%s\t%s\t%s\n", i.ID, i.WorstLevel(), describeState(i),
+		fmt.Fprintf(t, "%s\t%s\t%s\t%s\t%s\t%s\t%s\n", i.ID, i.MeasuredLevel(), describeState(i),
 			formatTime(i.Onset, zone), formatTime(i.Opened, zone), formatDowntime(i), formatCounts(i.Tally))
 	}
 	t.Flush()
@@ -171,7 +171,7 @@ func writeIncident(w io.Writer, i api.Incident, zone *time.Location) {
 			fmt.Fprintf(t, "%s\t%s\n", name, value)
 		}
 	}
-	line("kind", string(i.WorstLevel()))
+	line("kind", string(i.MeasuredLevel()))
 	line("services", i.ServiceNames())
 	line("provider", i.Provider)
 	line("key", i.Key)

@@ -115,7 +115,7 @@ func formatPercent(a api.SLA) string {
 	switch {
 	case !isMeasured:
 		return "not measured"
-	case a.Shared > 0:
+	case wording.Percentage(low) != wording.Percentage(high):
 		return wording.Percentage(low) + " to " + wording.Percentage(high)
 	}
 	return wording.Percentage(high)

@@ -38,6 +38,9 @@ func (b *backlogCount) add(c downtime.Canary, fate api.Fate) {
 	if c.Outcome.HasArrived() {
 		one.Arrived, one.LastArrival = 1, c.Sent.Add(c.Waited+c.Latency)
 	}
+	if c.Confirm {
+		one.FollowUps, one.FollowUpsArrived = 1, one.Arrived
+	}
 	if fate == api.FateLost {
 		one.Lost = 1
 	}

@@ -133,7 +133,7 @@ func incidentDetails(r api.Report) (details []Section) {
 	details = append(details, timelineSection(r), mailTableSection(r))
 
 	unknown := Section{Title: "What is not known", List: slices.Clone(r.NotKnown)}
-	if in.ProviderConfirmed.IsZero() && len(in.Notices) == 0 && in.WorstLevel() == api.LevelOutage {
+	if in.ProviderConfirmed.IsZero() && len(in.Notices) == 0 && in.MeasuredLevel() == api.LevelOutage {
 		unknown.List = append(unknown.List, "Nobody has noted whether the provider confirmed the problem.")
 	}
 	if len(r.NotKnown) == 0 && in.Mail.Sent > 0 {

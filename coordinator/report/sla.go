@@ -344,6 +344,7 @@ func mailSection(rows []account) Section {
 
 	counted := map[string]bool{} // a month has a row for each provider that the service had, and each has all canaries
 	for _, a := range rows {
+		a.Count.Awaited = 0 // as in the share at the top of the report
 		if !counted[a.email] {
 			s.addRow(slices.Concat([]any{a.email}, fateCells(a.Count), []any{duration.Format(a.Interval, duration.Short)})...)
 		}

@@ -110,7 +110,7 @@ func TestSLAOfSingleRoutes(t *testing.T) {
 		"15 h not monitored", "The SLA target is for the whole month")
 	wantTexts(t, "the report of a route without results", markdownOf(NewSLAReport(may, all[2:3])), "Nothing was measured")
 	wantTexts(t, "the report of a route with counted mail", markdownOf(NewSLAReport(may, all[3:])),
-		"94 of 98 without follow-ups, 4 of them late", "| de | 90 | 4 | 1 | 3 | 1 | 1 |")
+		"94 of 98 without follow-ups, 4 of them late", "| de | 90 | 4 | 0 | 3 | 1 | 1 |")
 
 	for percent, want := range map[float64]string{
 		99.89999: "99.89 %",

@@ -180,3 +180,21 @@ func TestTheLastWordIsOnlyForItsDomains(t *testing.T) {
 		wantTexts(t, path, page, c.wanted, c.unwanted...)
 	}
 }
+
+func TestThePublicViewSaysEachSentenceOnce(t *testing.T) {
+	f := domainOutage(1)
+	in := f.status.Incidents[0]
+	in.State, in.Closed = api.IncidentClosed, f.status.Now.Add(-time.Second)
+	in.Backlogs = map[string]api.Backlog{in.Services[0]: {Accepted: 7}}
+	earlier := in
+	earlier.ID += "0"
+	earlier.Backlogs = map[string]api.Backlog{in.Services[0]: {Accepted: 9}}
+	f.status.Incidents = []api.Incident{in, earlier}
+
+	_, page, _ := get(t, PublicHandler(f, Options{}), "/")
+	for _, text := range []string{"none of our 7", "none of our 9", "It may then arrive twice."} {
+		if n := strings.Count(page, text); n != 1 {
+			t.Errorf("the page says %q %d times:\n%s", text, n, page)
+		}
+	}
+}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"mailquorum/internal/api"
+	"mailquorum/internal/decision/verdict"
 	"mailquorum/internal/duration"
 	"mailquorum/internal/instant"
 	"mailquorum/internal/wording"
@@ -184,7 +185,11 @@ func (p *domainPart) listFigures(v api.Service, t api.DirectionTraffic) (figures
 		isShown := count.Fate == api.FateMissing || isRareFailure && count.N > 0
 		if isShown && t.Mail.Counted() > 0 {
 			value := fmt.Sprintf("%d of %d", count.N, t.Mail.Counted())
-			figures = append(figures, figure{Label: wording.FateWord(count.Fate), Value: value, Tone: toneIf[count.N > 0]})
+			f := figure{Label: wording.FateWord(count.Fate), Value: value, Tone: toneIf[count.N > 0]}
+			if count.Fate == api.FateMissing && count.N > 0 && v.Condition == verdict.Unreadable {
+				f.Note = "or arrived unseen"
+			}
+			figures = append(figures, f)
 		}
 	}
 
@@ -276,7 +281,8 @@ func describeIncidentEvent(in api.Incident, now time.Time) event {
 	if in.IsDelivery() && !in.IsFalseAlarm() {
 		isDown := func(s api.Span) bool { return s.State == api.Down }
 		e.Class = "slow"
-		if in.WorstLevel() == api.LevelOutage || slices.ContainsFunc(in.Spans, isDown) { // it may be only inferred
+		isUnmeasuredStop := !in.Longest().IsMeasured && in.MeasuredLevel() == api.LevelOutage
+		if isUnmeasuredStop || slices.ContainsFunc(in.Spans, isDown) { // as the lanes draw it
 			e.Class = "down"
 		}
 		if regions := in.RegionsHit(); len(regions) > 0 {

@@ -11,6 +11,7 @@ import (
 
 	"mailquorum/internal/api"
 	"mailquorum/internal/decision/excuse"
+	"mailquorum/internal/decision/verdict"
 	"mailquorum/internal/duration"
 	"mailquorum/internal/wording"
 	"mailquorum/probes"
@@ -69,6 +70,10 @@ func (s *server) showMessage(w http.ResponseWriter, r *http.Request) error {
 	p.Tone, p.Title, p.Reason = explainFate(m, p.Waterfall)
 	if m.Fate == api.FateAwaited || m.Fate == api.FateMissing {
 		p.Refresh = 10
+		isUnreadable := func(v api.Service) bool { return v.Name == m.Service && v.Condition == verdict.Unreadable }
+		if slices.ContainsFunc(st.Services, isUnreadable) {
+			p.Tone, p.Title, p.Reason = "none", "This test message has not been seen yet", "It "+wording.MayBeUnseen+"."
+		}
 	}
 	if len(st.Services) > 0 {
 		p.LaneLink = viewedTime{Domain: service.Domain(), Now: st.Now, root: p.Root}.with(periods[0], m.Sent).Link()

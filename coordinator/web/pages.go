@@ -5,13 +5,13 @@ import (
 	"fmt"
 	"net/http"
 	"slices"
+	"strings"
 	"time"
 
 	"mailquorum/coordinator/notify"
 	"mailquorum/internal/api"
 	"mailquorum/internal/decision/blame"
 	"mailquorum/internal/decision/verdict"
-	"mailquorum/internal/duration"
 	"mailquorum/internal/roster"
 	"mailquorum/internal/wording"
 )
@@ -196,7 +196,6 @@ func (s *server) answerIncident(f frame, st api.Status, in api.Incident) answer 
 	v := affected[0]
 	a.Tone = stateTones[v.State]
 	isOfOneDomain := !slices.ContainsFunc(affected, func(other api.Service) bool { return other.Domain() != v.Domain() })
-	sinceArrival := min(st.Now.Sub(v.LastArrival), st.Now.Sub(in.Onset))
 	switch {
 	case v.State == api.Recovering:
 		a.Where = ""
@@ -214,14 +213,11 @@ func (s *server) answerIncident(f frame, st api.Status, in api.Incident) answer 
 	case (v.Condition == verdict.Refused || v.Condition == verdict.Unreadable) && v.Symptom != "":
 		a.Detail = wording.Capitalize(v.Symptom) + "."
 		return a
-	case v.State == api.Down && v.Extent == api.ExtentAll && !v.LastArrival.IsZero() && sinceArrival > time.Minute:
-		a.Detail = fmt.Sprintf("%s: no test message has arrived in the last %s.",
-			wording.ServiceName(v), duration.Format(sinceArrival.Truncate(time.Minute), duration.Short))
 	case v.State != api.Down && v.Latency > 0:
 		a.Detail = "The newest test message that has arrived took " + formatLatency(v.Latency) + "."
 	}
 	if v.State != api.Recovering && v.Usual > 0 {
-		a.Detail += " Delivery usually takes " + formatLatency(v.Usual) + "."
+		a.Detail = strings.TrimSpace(a.Detail + " Delivery usually takes " + formatLatency(v.Usual) + ".")
 	}
 
 	if v.Path == nil || v.Path.Direction == roster.Internal { // otherwise the queue ID is the sender's

@@ -23,6 +23,11 @@ type Backlog struct {
 	Lost        int       `json:"lost"`
 	LastArrival time.Time `json:"last_arrival,omitzero"`
 
+	// FollowUps and FollowUpsArrived are the parts of Accepted and Arrived that were sent beyond the schedule. Most of
+	// those are sent in the first minutes, so only the other messages show how far a queue has got.
+	FollowUps        int `json:"follow_ups,omitempty"`
+	FollowUpsArrived int `json:"follow_ups_arrived,omitempty"`
+
 	// MayHaveBounced is set if some of the missing messages have a sender whose bounces the monitor does not read.
 	MayHaveBounced bool `json:"may_have_bounced,omitempty"`
 
@@ -48,6 +53,9 @@ func (b Backlog) Plus(c Backlog) Backlog {
 		Arrived:     b.Arrived + c.Arrived,
 		Lost:        b.Lost + c.Lost,
 		LastArrival: instant.Max(b.LastArrival, c.LastArrival),
+
+		FollowUps:        b.FollowUps + c.FollowUps,
+		FollowUpsArrived: b.FollowUpsArrived + c.FollowUpsArrived,
 
 		MayHaveBounced: b.MayHaveBounced || c.MayHaveBounced,
 		IsInferred:     b.IsInferred || c.IsInferred,

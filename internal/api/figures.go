@@ -146,6 +146,10 @@ func (in Incident) WithMeasuredTimes() Incident {
 		}
 	}
 
+	if in.wasOnlySlow() && in.MailUntil.After(in.Recovering) {
+		recovered = in.MailUntil
+	}
+
 	if !start.IsZero() {
 		in.Recovering = time.Time{}
 	}

@@ -1,6 +1,7 @@
 package wording
 
 import (
+	"cmp"
 	"fmt"
 	"math"
 	"slices"
@@ -99,6 +100,7 @@ func groupBacklogs(in api.Incident) (groups []backlogGroup) {
 		i := slices.IndexFunc(groups, func(g backlogGroup) bool { return areAlike(g.Backlog, b) })
 		switch {
 		case b.Accepted == 0 && !b.IsInferred:
+		case isDelivered(b) && hadOtherFates(in, d): // "all have arrived" would be true of only a part
 		case i < 0:
 			groups = append(groups, backlogGroup{b, []roster.Direction{d}})
 		default:
@@ -114,6 +116,15 @@ func groupBacklogs(in api.Incident) (groups []backlogGroup) {
 }
 
 func isDelivered(b api.Backlog) bool { return b.Missing() == 0 && !b.IsInferred }
+
+// hadOtherFates reports whether a direction had test messages that its backlog leaves out, because they were refused or
+// have an unknown fate.
+func hadOtherFates(in api.Incident, direction roster.Direction) bool {
+	return slices.ContainsFunc(in.Services, func(service string) bool {
+		_, d := in.DomainOfService(service)
+		return d == direction && in.MailByService[service].Failed+in.MailByService[service].Unknown > 0
+	})
+}
 
 // areAlike reports whether two backlogs are of about the same time, and have got about as far.
 func areAlike(a, b api.Backlog) bool {
@@ -131,14 +142,15 @@ func (r reader) describeBacklog(in api.Incident, now time.Time) string {
 	for _, g := range groupBacklogs(in) {
 		mail := r.name(g.directions...)
 		sent := Capitalize(mail) + " sent " + between(g.From, g.Until, now)
+		progress := r.describeProgress(g.Backlog)
 
 		switch {
 		case isDelivered(g.Backlog):
-			sent = "For " + mail + ", " + countArrived(g.Backlog)
+			sent = "For " + mail + ", " + cmp.Or(progress, "all of our test messages from that time have arrived")
 		case in.Settled || g.Lost > 0:
 			sent += " may never have been delivered" + onlyIf(g.Accepted > 0, ": "+countMissing(g.Backlog))
 		default:
-			sent += " " + mayBeWaiting(g.MayHaveBounced) + onlyIf(g.Accepted > 0, ": "+countArrived(g.Backlog)+" so far")
+			sent += " " + mayBeWaiting(g.MayHaveBounced) + onlyIf(progress != "", ": "+progress+" so far")
 		}
 		sentences = append(sentences, sent+".")
 	}
@@ -147,6 +159,21 @@ func (r reader) describeBacklog(in api.Incident, now time.Time) string {
 			"but we may have missed a bounce or a delivery.")
 	}
 	return paragraphOf(append(sentences, onlyIf(len(in.Uncounted) > 0, "This count is incomplete."))...)
+}
+
+// fewestScheduled is how many scheduled test messages a backlog needs before users are told how many have arrived.
+const fewestScheduled = 5
+
+// describeProgress is countArrived for one kind of reader, or "" if no count would help. Users take it for the progress
+// of their own mail, so they get that of the scheduled messages, which are spread evenly over the outage.
+func (r reader) describeProgress(b api.Backlog) string {
+	if r.noun != public.noun {
+		return onlyIf(b.Accepted > 0, countArrived(b))
+	}
+
+	scheduled := api.Backlog{Accepted: b.Accepted - b.FollowUps, Arrived: b.Arrived - b.FollowUpsArrived}
+	hidesMissing := scheduled.Missing() == 0 && !isDelivered(b)
+	return onlyIf(scheduled.Accepted >= fewestScheduled && !hidesMissing, countArrived(scheduled))
 }
 
 // countArrived is a clause: "12 of our 61 test messages from that time have arrived".

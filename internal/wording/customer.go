@@ -313,7 +313,9 @@ func CustomerTitle(list []Email, withDomains, lasts bool, down time.Duration) st
 	switch {
 	case lasts || down == 0:
 		return title
-	case len(sentences) > 1 || withDomains:
+	case len(sentences) > 1: // the time need not be that of the last sentence
+		return fmt.Sprintf("%s. The longest outage lasted %s", title, duration.Format(down, duration.Short))
+	case withDomains:
 		return fmt.Sprintf("%s (%s)", title, duration.Format(down, duration.Short))
 	}
 	return title + " for " + duration.Format(down, duration.Short)

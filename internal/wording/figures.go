@@ -2,7 +2,6 @@ package wording
 
 import (
 	"fmt"
-	"slices"
 	"strings"
 	"time"
 
@@ -10,6 +9,9 @@ import (
 	"mailquorum/internal/duration"
 	"mailquorum/internal/roster"
 )
+
+// MayBeUnseen is said of test messages that have not arrived, while no region can look for them.
+const MayBeUnseen = "may have arrived unseen, since the mailbox cannot be read"
 
 // MailSummary says what became of an incident's test messages: "12 of 12 late, by up to 2 min 37 s (usually 0.1 s);
 // none lost; follow-ups included". It names no region, and so is fit for the public.
@@ -40,9 +42,8 @@ func MailSummary(t api.Tally) string {
 	if t.Final && m.OnTime+m.Delayed == m.Sent {
 		parts = append(parts, "none lost")
 	}
-	if m.NotArrived() > 0 &&
-		slices.ContainsFunc(t.Spans, func(s api.Span) bool { return s.IsUnreadable && s.To.IsZero() }) {
-		parts = append(parts, "they may have arrived unseen, since the mailbox cannot be read")
+	if m.Unseen > 0 {
+		parts = append(parts, "some "+MayBeUnseen)
 	}
 	if len(t.Uncounted) > 0 {
 		parts = append(parts, "the count is incomplete")

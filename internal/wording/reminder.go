@@ -19,7 +19,7 @@ func Reminder(alert Notification, in api.Incident, now time.Time, pagers ...stri
 
 	age := duration.Format(now.Sub(in.Onset).Truncate(time.Minute), duration.Words)
 	n.Details = []string{
-		paragraphOf("The incident "+in.ID+" began "+age+" ago.", onlyIf(in.IsDelivery(), describeMailSoFar(in.Tally))),
+		paragraphOf("The incident "+in.ID+" began "+age+" ago.", onlyIf(in.IsDelivery(), describeMailSoFar(in))),
 		paragraphOf("To end these reminders, run `mailquorum incidents acknowledge "+in.ID+"`.", NotAtPagers(pagers)),
 	}
 	return n
@@ -46,8 +46,12 @@ func Acknowledgement(in api.Incident, e api.Event, pagers []string) Notification
 }
 
 // describeMailSoFar says how many test messages of an open incident have not got through. It is empty if none is known.
-func describeMailSoFar(t api.Tally) string {
-	m := t.Mail
+func describeMailSoFar(in api.Incident) string {
+	m := in.Mail
+	if slices.Contains(in.UnconfirmedFates(), api.FateFailed) { // those regions may have trouble of their own
+		m.Missing, m.Failed = m.Missing+m.Failed, 0
+	}
+
 	var parts []string
 	if n := m.NotArrived() + m.Lost; n > 0 {
 		parts = append(parts, fmt.Sprintf("%d %s not arrived", n, byNumber(n, "has", "have")))
@@ -59,9 +63,8 @@ func describeMailSoFar(t api.Tally) string {
 		return ""
 	}
 
-	isUnreadable := slices.ContainsFunc(t.Spans, func(s api.Span) bool { return s.IsUnreadable && s.To.IsZero() })
 	return paragraphOf(
 		"Of "+Count(m.Counted(), "test message")+" since then, "+And(parts)+".",
-		onlyIf(isUnreadable && m.NotArrived() > 0, "Some may have arrived unseen, since the mailbox cannot be read."),
-		onlyIf(len(t.Uncounted) > 0, "The count lacks the newest from "+someOf(t.Uncounted)+"."))
+		onlyIf(m.Unseen > 0, "Some "+MayBeUnseen+"."),
+		onlyIf(len(in.Uncounted) > 0, "The count lacks the newest from "+someOf(in.Uncounted)+"."))
 }

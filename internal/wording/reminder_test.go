@@ -20,7 +20,7 @@ func TestReminder(t *testing.T) {
 			Mail: api.Mail{Sent: 9, Failed: 9}, Uncounted: []string{"ap-south"},
 		},
 		"Of 1 test message since then, 1 has not arrived. Some may have arrived unseen, since the mailbox cannot be read. ": {
-			Mail: api.Mail{Sent: 1, Awaited: 1}, Spans: []api.Span{{IsUnreadable: true}},
+			Mail: api.Mail{Sent: 1, Awaited: 1, Unseen: 1},
 		},
 	} {
 		in := api.Incident{Subject: "delivery/mimecast", Onset: now.Add(-2*time.Hour - 270*time.Second), Tally: tally}

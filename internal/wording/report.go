@@ -10,6 +10,7 @@ import (
 
 	"mailquorum/internal/api"
 	"mailquorum/internal/decision/excuse"
+	"mailquorum/internal/decision/verdict"
 	"mailquorum/internal/duration"
 	"mailquorum/internal/roster"
 	"mailquorum/probes"
@@ -130,7 +131,9 @@ func describeFigures(in api.Incident, f api.Figures, now time.Time) string {
 	from := clockSince(in.Onset, f.Start, now)
 	isOver := !f.Recovered.IsZero()
 	fared := email + " " + predicate(in.ConditionOf(f.Service), isOver)
-	if f.Unreadable > 0 && f.Unreadable < f.Downtime { // no single word is true of the whole time
+	m := in.MailByService[f.Service]
+	wasAlsoHeld := in.ConditionOf(f.Service) == verdict.Refused && 4*(m.Delayed+m.NotArrived()) > m.Sent
+	if wasAlsoHeld || f.Unreadable > 0 && f.Unreadable < f.Downtime { // no single word is true of the whole time
 		fared = email + " " + predicate("down", isOver)
 	}
 	when := " from " + from + " to " + clockSince(in.Onset, f.Recovered, now)

@@ -26,7 +26,7 @@ const (
 
 // SamplingNotes say what test messages can and cannot show.
 var SamplingNotes = []string{
-	"These are the scheduled test messages, without follow-ups. " +
+	"These are the scheduled test messages, without follow-ups and without those that may still be on their way. " +
 		"One is late if it takes much longer than usual, and at least 30 seconds. " +
 		"One is not counted if the monitor's own trouble may have stopped it.",
 	"Trouble that is shorter than the time between two test messages may go unnoticed, " +

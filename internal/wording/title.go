@@ -19,8 +19,7 @@ func Headline(in api.Incident) string {
 }
 
 // Title names the incident by its domains, what happened, who did it and for how long: "example.com: inbound mail
-// was stuck for 8 minutes at Mimecast". It names only the providers that are suspected. While the backlog is not over,
-// it also says how much mail is missing.
+// was stuck for 8 minutes at Mimecast". It names only the providers that are suspected.
 func Title(in api.Incident) string {
 	lasts := isLasting(in)
 	if lasts && wordsByKind[in.Subject.Kind()].isTitledBySummary && in.Summary != "" {
@@ -33,9 +32,7 @@ func Title(in api.Incident) string {
 	if in.IsFalseAlarm() {
 		return subject + ": false alarm about " + flows.name()
 	}
-
-	missing := onlyIf(in.HasBacklog() && in.Backlog().Missing() > 0, "; "+countMissing(in.Backlog()))
-	return subject + ": " + titleClause(in, services, flows.name(), lasts) + missing
+	return subject + ": " + titleClause(in, services, flows.name(), lasts)
 }
 
 // incidentSubject names or counts the domains of some of an incident's services, or all that it was inferred for.
@@ -101,7 +98,7 @@ func titleSpan(in api.Incident) string {
 		return ""
 	case f.Interruptions > 0 && f.Downtime > 0:
 		return " for " + duration.Format(f.Downtime, duration.Words) + onlyIf(f.Interruptions > 1 || f.Share > 0, " in total")
-	case in.WorstLevel() == api.LevelOutage && !f.IsMeasured: // too briefly, or too few regions could tell
+	case in.MeasuredLevel() == api.LevelOutage && !f.IsMeasured: // too briefly, or too few regions could tell
 		return onlyIf(f.Unknown == 0 && in.Mail.Sent > 0, " briefly")
 	case length == 0:
 		return " briefly"

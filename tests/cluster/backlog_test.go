@@ -63,7 +63,7 @@ func TestABacklogIsFollowedToItsLastMessage(t *testing.T) {
 		b.wantTone("slow", pages...)
 		b.wantText("/public/", "New email is arriving", "Incoming and outgoing email sent between", "It may then arrive twice.")
 		b.wantText("/", "New mail is arriving", "Inbound and outbound mail sent between")
-		b.wantText("/reports/"+in.ID, missing, "Backlog cleared Not yet", "Test messages waiting")
+		b.wantText("/reports/"+in.ID, fmt.Sprintf("%d of %d not arrived", held, all), "Backlog cleared Not yet", "Test messages waiting")
 		b.awaitTickets(missing)
 		if !b.Room.has("has recovered. But " + missing) {
 			b.Errorf("the resolve does not say that %s: %q", missing, b.Room.Messages())
@@ -116,7 +116,7 @@ func TestMailIsLostAfterSevenDays(t *testing.T) {
 				}
 			}
 
-			b.wantText("/reports/"+in.ID, fmt.Sprintf("were lost, and %d more have not arrived", inbound), "Backlog cleared Never")
+			b.wantText("/reports/"+in.ID, fmt.Sprintf("%d lost, %d not arrived", outbound, inbound), "Backlog cleared Never")
 			b.wantNoText("/incidents/"+in.ID, "may still be", "Yes, some")
 			if got := strings.Count(b.readText("/api/v1/canaries/"+in.ID), ",lost,"); got != outbound {
 				b.Errorf("after %d days, the CSV has %d lost, want %d", days, got, outbound)

@@ -4,6 +4,7 @@ package cluster
 
 import (
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -21,6 +22,10 @@ func TestASecondFaultDoesNotRewriteTheFirst(t *testing.T) {
 		b.must(b.Tenant.SetIMAPDown(true))
 		time.Sleep(8 * time.Minute)
 		b.wantText("/public/", "Email cannot be read, and outgoing email is stuck.")
+		b.wantText("/", "some may have arrived unseen")
+		if !b.Room.has("internal mail cannot be read.") || b.Room.has("Inbound and internal mail cannot be read since") {
+			b.Errorf("want the later symptom, without the first fault's start: %.250q", b.Room.Messages())
+		}
 
 		b.Gateway.Release()
 		time.Sleep(5 * time.Minute)
@@ -40,6 +45,76 @@ func TestASecondFaultDoesNotRewriteTheFirst(t *testing.T) {
 		isRecovery := func(e api.Event) bool { return e.What == api.EventRecovering && e.At.Equal(in.Recovering) }
 		if !slices.ContainsFunc(in.Milestones(), isRecovery) {
 			b.Errorf("mail worked again at %v, but the timeline is %+v", in.Recovering, in.Milestones())
+		}
+	})
+}
+
+// One region cannot reach the mailbox provider, and another is off. Then the gateway holds mail, so each symptom has only
+// one region behind it.
+func TestOneRegionsOwnTroubleIsNotTheProviders(t *testing.T) {
+	inBubble(t, roomFile, func(b *bubble) {
+		time.Sleep(5 * time.Minute)
+		b.cutFromTenant("us-east", true)
+		time.Sleep(10 * time.Minute)
+		b.kill("ap-south")
+		b.Gateway.Set(mailsim.Hold)
+		time.Sleep(15 * time.Minute)
+
+		b.awaitText(0, 1, "Confirmed from 1 of 3 regions (eu-west). In us-east, the tests fail in another way.")
+		told, _, _ := strings.Cut(b.readText("/reports/"+firstIncident), "What went wrong")
+		told += b.findPosts(alertMark)[0].Text + b.readText("/public/")
+		for _, claim := range []string{"point to tenant.test", "be read", "to read", "is refused", "been refused"} {
+			if strings.Contains(told, claim) {
+				b.Errorf("the texts say %q:\n%s", claim, told)
+			}
+		}
+
+		accounts, _ := b.chargedMinutes()
+		for _, service := range []string{Inbound, Outbound} {
+			if tenant := accounts[service+" at tenant.test"]; tenant.Down > 0 || tenant.Shared == 0 {
+				b.Errorf("%s: the mailbox provider is charged with %d minutes, and shares %d", service, tenant.Down, tenant.Shared)
+			}
+		}
+	})
+}
+
+func TestMailMayHaveArrivedWhileTheMailboxCannotBeRead(t *testing.T) {
+	inBubble(t, edited(roomFile, "for: 2m", "for: 2m, repeat: 10m"), func(b *bubble) {
+		time.Sleep(5 * time.Minute)
+		b.must(b.Tenant.SetIMAPDown(true))
+		b.awaitText(20*time.Minute, 1, "Some may have arrived unseen")
+		b.wantText("/", "some may have arrived unseen")
+		b.wantText("/reports/"+firstIncident, "some may have arrived unseen", "Inbound mail has been impossible to read")
+
+		b.must(b.Tenant.SetIMAPDown(false))
+		time.Sleep(5 * time.Minute)
+		if page := b.readText("/"); strings.Contains(page, "unseen") {
+			b.Errorf("the mailbox can be read again, but the page says: %s", page)
+		}
+	})
+}
+
+// Late in an outage, outbound messages are minutes apart. The short fault raises a second alert, for internal mail.
+func TestAShortSecondFaultKeepsToItsTime(t *testing.T) {
+	inBubble(t, edited(roomFile, "for: 2m", "for: 2m, repeat: 10m"), func(b *bubble) {
+		b.Gateway.Set(mailsim.Hold)
+		time.Sleep(50 * time.Minute)
+		b.must(b.Tenant.SetIMAPDown(true))
+		time.Sleep(5 * time.Minute)
+		b.must(b.Tenant.SetIMAPDown(false))
+		time.Sleep(15 * time.Minute)
+
+		reminders := b.findPosts(reminderMark)
+		if last := reminders[len(reminders)-1].Text; !strings.Contains(last, " 00:0") {
+			b.Errorf("mail has been stuck from the first minutes on, but the reminder says:\n%s", last)
+		}
+		b.wantText("/reports/"+firstIncident, "point to tenant.test, but not for the whole time")
+
+		accounts, _ := b.chargedMinutes()
+		for _, service := range allServices[:2] {
+			if down := accounts[service+" at tenant.test"].Down; down > 6 {
+				b.Errorf("%s: the mailbox provider has failed for 5 minutes, but is charged with %d", service, down)
+			}
 		}
 	})
 }

@@ -182,8 +182,14 @@ func SpansOf(in api.Incident, service string, spans []Span, now time.Time) (show
 		}
 	}
 
-	if n := len(shown); n > 0 && in.Closed.IsZero() && !shown[n-1].To.Before(now.Truncate(time.Millisecond)) {
-		shown[n-1].To = time.Time{}
+	if len(shown) == 0 || !in.Closed.IsZero() {
+		return shown
+	}
+
+	// The history knows of an unreadable mailbox only up to the last scan that it has copied.
+	last := &shown[len(shown)-1]
+	if !last.To.Before(now.Truncate(time.Millisecond)) || last.IsUnreadable && in.IsUnreadable(service) {
+		last.To = time.Time{}
 	}
 	return shown
 }

@@ -68,7 +68,7 @@ assert(await desktop.evaluate(() => window.sameDocument));
 assert.equal(await desktop.inputValue(".goto [name=at]"), "2026-12-14T14:10");
 
 await command("wait/2m");
-const facts = [/Since 03:0\d:\d\d UTC/, /Affected acme-inbound Everyone who waits/, /Is mail lost\? Not known yet/, /What to do now.*AC-5501.*queued as \w+/];
+const facts = [/The trouble began 03:0\d:\d\d UTC/, /Affected acme-inbound Everyone who waits/, /Is mail lost\? Not known yet/, /What to do now.*AC-5501.*queued as \w+/];
 await read("status-route", "/", /^acme-inbound: mail is stuck\. Call Acme/, /eu-west: stuck \(stage delivery, since \S+ 250 /, ...facts);
 assert.match(await readText(phone), /12:0\d your time/);
 const plain = await openDevice({ javaScriptEnabled: false });

@@ -46,7 +46,7 @@ await phone.goto(runbook);
 assert.deepEqual((await phone.evaluate(findFlaws)).filter(flaw => flaw.startsWith("too wide")), []);
 assert(await phone.evaluate(() => Math.abs(document.querySelector("#outage").getBoundingClientRect().top) < 50), "the link does not lead to its section");
 await phone.goto(incident);
-await expectPage(phone, /^example.test: inbound and outbound mail is stuck/, /Mail to and from example.test is stuck at Acme/, /Since 11:0\d:\d\d CET/, /Contact Acme first: \+44 20 7946 0142/);
+await expectPage(phone, /^example.test: inbound and outbound mail is stuck/, /Mail to and from example.test is stuck at Acme/, /The trouble began 11:0\d:\d\d CET/, /Contact Acme first: \+44 20 7946 0142/);
 assert.doesNotMatch(await readText(phone), /on it/);
 
 // Tell the users, who read it at another coordinator, without a login.
