@@ -226,6 +226,7 @@ func (w *localWorld) wantNoBlame() {
 func (w *localWorld) wantBlindAlert(text string) {
 	w.Helper()
 	w.within(30*time.Minute, "the blind alert", func() bool { return len(w.Pager.Incidents()) > 0 })
+	time.Sleep(15 * time.Second) // a chat room's turns go by the clock, so it may get the alert after the pager
 	if alert := w.Pager.Incidents()[0]; !strings.Contains(alert.Key, "/blind/") || !w.Room.has(text) {
 		w.Errorf("alerted %s: %s\nwant it blind, and %q in\n%s", alert.Key, alert.Summary, text, strings.Join(w.Room.Messages(), "\n"))
 	}
