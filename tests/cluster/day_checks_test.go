@@ -35,6 +35,8 @@ func (d *dayTale) checkAll() {
 		d.checkIncidentDowntime(truth, account, figures.Incidents)
 		d.checkGoodNews(truth)
 		d.checkNames(truth, figures.Incidents)
+		d.checkSoleSuspects(account.Service, figures.Incidents)
+		d.checkCharges(account)
 		d.checkAlerts(truth)
 	}
 	if len(figures.Accounts) != len(allServices) {
@@ -50,6 +52,9 @@ func (d *dayTale) logFigures(f figures) {
 	for _, in := range f.Incidents {
 		d.Logf("%s of %v: onset %s, opened %s, recovering %s, closed %s", in.ID, in.Services,
 			clockTime(in.Onset), clockTime(in.Opened), clockTime(in.Recovering), clockTime(in.Closed))
+		for _, s := range in.Suspicions {
+			d.Logf("  it suspects %v for %s from %v", s.Suspects, s.Service, window{s.From, s.To})
+		}
 	}
 	for _, account := range f.Accounts {
 		for _, run := range account.Runs {

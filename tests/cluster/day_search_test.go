@@ -20,15 +20,19 @@ var dayCount = flag.Int("days", 1, "how many random days TestSearchDays and Test
 // TestSearchDays plays random days with the README's file and the default timing. A day has three
 // troubles in a row: faults of the providers, faults of our own, and both at once. Four days of five have
 // a slow neighbour, and most queues leave a backlog. The checks are in day_checks_test.go.
-// It prints a failing day, for use in testdata/days.
+// It prints a failing day, for use in testdata/days. With -v it ends with the share of the charged minutes that went to a
+// healthy provider.
 //
 // The seed fixes the faults and their times. Keys and the order of goroutines differ from run to run.
 func TestSearchDays(t *testing.T) {
 	t.Parallel()
+	charged := make([]charges, *dayCount)
+	t.Cleanup(func() { logCharges(t, charged) })
+
 	for i := range *dayCount {
 		seed := *firstOf + uint64(i)
 		t.Run(fmt.Sprint("seed-", seed), func(t *testing.T) {
-			playDay(t, drawDay(seed), fmt.Sprintf("go test ./tests/cluster -run TestSearchDays -seed %d -v", seed))
+			charged[i] = playDay(t, drawDay(seed), fmt.Sprintf("go test ./tests/cluster -run TestSearchDays -seed %d -v", seed))
 		})
 	}
 }
@@ -276,7 +280,7 @@ func (p *dayPlan) addTrouble(at time.Duration) {
 	}
 }
 
-// addProviderFaults plans short interruptions, or an outage that another provider's may overlap.
+// addProviderFaults plans short interruptions, or an outage that up to two faults of others may overlap.
 func (p *dayPlan) addProviderFaults(at time.Duration) {
 	provider, fault := p.drawProviderFault()
 	if p.IntN(6) == 0 {
@@ -287,22 +291,31 @@ func (p *dayPlan) addProviderFaults(at time.Duration) {
 		return
 	}
 
-	repaired := p.add(at, p.between(3*time.Minute, 18*time.Minute), fault, provider+" works")
-	if other, fault := p.drawProviderFault(); other != provider && p.IntN(3) == 0 {
-		p.add(p.between(at, repaired), p.between(3*time.Minute, 12*time.Minute), fault, other+" works")
+	repaired := p.add(at, p.between(3*time.Minute, 30*time.Minute), fault, provider+" works")
+	broken := []string{provider}
+	for range 2 {
+		if other, fault := p.drawProviderFault(); !slices.Contains(broken, other) && p.IntN(3) > 0 {
+			p.add(p.between(at, repaired), p.between(30*time.Second, 12*time.Minute), fault, other+" works")
+			broken = append(broken, other)
+		}
 	}
 }
 
+// drawProviderFault returns the line of a fault, and its first word. The tenant's IMAP server fails apart from its mail.
 func (p *dayPlan) drawProviderFault() (provider, line string) {
-	switch p.IntN(10) {
+	switch p.IntN(12) {
 	case 0:
 		return "dns", "dns fails"
 	case 1:
 		return "gateway", "gateway down"
-	case 2, 3, 4:
-		return "tenant", "tenant " + p.oneOf("holds inbound", "holds outbound", "holds all", "refuses inbound", "closed", "down")
+	case 2:
+		return "imap", "imap closed"
+	case 3, 4, 5, 6:
+		return "tenant", "tenant " +
+			p.oneOf("holds inbound", "holds outbound", "holds all", "drops all", "refuses inbound", "closed", "down")
 	}
-	return "gateway", "gateway " + p.oneOf("holds ", "holds ", "refuses ", "defers ") + p.oneOf("inbound", "outbound", "all")
+	return "gateway", "gateway " +
+		p.oneOf("holds ", "holds ", "drops ", "refuses ", "defers ") + p.oneOf("inbound", "outbound", "all")
 }
 
 func (p *dayPlan) addOwnFault(at time.Duration) {

@@ -26,15 +26,16 @@ var allServices = []string{Inbound, Outbound, Internal}
 
 // dayTale is a monitor with dayFile to which things happen, line by line:
 //
-//	gateway holds MAIL     MAIL is inbound, outbound or all; it also "refuses" and "defers"
+//	gateway holds MAIL     MAIL is inbound, outbound or all; it also "refuses", "defers" and silently "drops"
 //	gateway down           its packets vanish
-//	tenant holds MAIL      likewise; it also "refuses inbound", and can be "down"
+//	tenant holds MAIL      likewise; it also "drops", "refuses inbound", and can be "down"
 //	tenant closed          it refuses SMTP connections
 //	tenant blocks          it refuses all outbound mail with 550 5.7.705
 //	password changed       the test mailbox has another one; "password works" restores it
 //	mailbox full           the tenant refuses all mail to the test mailbox; "mailbox works" empties it
 //	servers cut            no host reaches the tenant or the relay; "servers work" ends that
 //	logins fail            the tenant takes no new IMAP login, while open sessions go on; "logins work" ends that
+//	imap closed            the tenant refuses IMAP connections, and ends the sessions; "imap works" ends that
 //	dns fails              the domain has no MX record
 //	relay paused           it refuses the mail of our account
 //	PROVIDER works            the gateway, tenant, dns or relay is repaired; deferred mail waits for its retry
@@ -72,13 +73,14 @@ type dayTale struct {
 	accepted []api.Remark // the windows that commands have entered, and that nobody has ended
 	windows  []window     // in which no alert may be sent
 
+	charged    charges
 	goodNews   []goodNews
 	closed     map[closedKey][]closedVersion // oldest first
 	closedRead time.Time                     // when those were last read
 }
 
 // playDay plays the lines on a new cluster, and checks the API's data. On failure it logs how to replay them.
-func playDay(t *testing.T, lines []string, again string) {
+func playDay(t *testing.T, lines []string, again string) (charged charges) {
 	inBubble(t, dayFile, func(b *bubble) {
 		d := &dayTale{bubble: b, closed: map[closedKey][]closedVersion{}}
 		defer func() {
@@ -99,7 +101,9 @@ func playDay(t *testing.T, lines []string, again string) {
 		} else {
 			d.checkWithWindows()
 		}
+		charged = d.charged
 	})
+	return charged
 }
 
 // do runs one line, and records the truth about it.
@@ -126,6 +130,8 @@ func (d *dayTale) do(line string) {
 		d.setOwnPart(f[0], !strings.HasPrefix(f[1], "work"))
 	case "logins":
 		d.failLogins(f[1] == "fail")
+	case "imap":
+		d.closeIMAP(f[1] == "closed")
 	case "leave", "crash":
 		d.beginOwnFault(hostIsOff, f[1])
 		d.Hosts[f[1]].SetDown(f[0] == "crash")
@@ -182,6 +188,7 @@ func (d *dayTale) breakProvider(provider, how, mail string) (services []string) 
 
 	modes := map[string]mailsim.Mode{
 		"holds":   mailsim.Hold,
+		"drops":   mailsim.Drop,
 		"refuses": mailsim.RcptReply("550 5.7.1 no"),
 		"defers":  mailsim.RcptReply("451 4.3.0 try again later"),
 	}
@@ -189,11 +196,11 @@ func (d *dayTale) breakProvider(provider, how, mail string) (services []string) 
 	case "dns fails":
 		d.DNS.SetMX(Domain)
 		return []string{Inbound}
-	case "gateway holds", "gateway refuses", "gateway defers":
+	case "gateway holds", "gateway refuses", "gateway defers", "gateway drops":
 		d.Gateway.Set(modes[how], selectors...)
 	case "gateway down":
 		d.Gateway.SetDown(true)
-	case "tenant holds", "tenant refuses":
+	case "tenant holds", "tenant refuses", "tenant drops":
 		d.Tenant.Set(modes[how], selectors...)
 	case "tenant blocks":
 		d.Tenant.Set(mailsim.RcptReply(tenantBlock), mailsim.Out)
@@ -264,6 +271,15 @@ func (d *dayTale) failLogins(isFailing bool) {
 		d.beginOwnFault(loginsFail, allRegions...)
 	} else {
 		d.Tenant.RefuseIMAPLogins("", "")
+		d.endOwnFault(loginsFail, allRegions...)
+	}
+}
+
+func (d *dayTale) closeIMAP(isClosed bool) {
+	d.must(d.Tenant.SetIMAPDown(isClosed))
+	if isClosed {
+		d.beginOwnFault(loginsFail, allRegions...)
+	} else {
 		d.endOwnFault(loginsFail, allRegions...)
 	}
 }

@@ -67,7 +67,7 @@ const (
 	passwordIsWrong
 	mailboxIsFull
 	serversAreCut
-	loginsFail // that is the tenant's fault, but mail still flows
+	loginsFail // or the IMAP port is closed; that is the tenant's fault, but mail still flows
 )
 
 func (t *truth) beginOutage(provider string, services []string) {
@@ -348,7 +348,8 @@ func (s serviceTruth) mayLookUp(at, onset time.Time) bool {
 // countStopped returns how many messages of some time have failed, or have waited for over two minutes (promise 5).
 func (s serviceTruth) countStopped(w window) (n int) {
 	for _, m := range s.messages {
-		if w.contains(m.Sent) && (!m.Outcome.HasArrived() || m.Latency > 2*time.Minute) {
+		wasCutOff := m.Accepted.IsZero() && m.Outcome == probes.Unknown // as by a reload, so no provider has stopped it
+		if w.contains(m.Sent) && !wasCutOff && (!m.Outcome.HasArrived() || m.Latency > 2*time.Minute) {
 			n++
 		}
 	}
