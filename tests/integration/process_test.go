@@ -161,8 +161,8 @@ func getFile(t testing.TB, path string) string {
 
 // The last release, and its commit.
 const (
-	lastVersion = "0.6.0"
-	lastRelease = "45d0829d956db9a37290bfb5df0fb4b5fc48cd36"
+	lastVersion = "0.7.0"
+	lastRelease = "b8f84d71e5bf2a90b4b74c0edf69cdbd182af87f"
 )
 
 // checkOutLastRelease returns a directory with the source of the last release. It needs the repository's history.

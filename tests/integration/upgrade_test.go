@@ -31,6 +31,7 @@ func TestUpgradeFromTheLastRelease(t *testing.T) {
 		"a stop with one new host":  upgradeOrder{before: []int{0}, after: []int{1, 2}}.play,
 		"a stop with two new hosts": upgradeOrder{before: []int{2, 1}, after: []int{0}}.play,
 		"during a backlog":          (*newcomer).playUpgradeInABacklog,
+		"an acknowledgement":        (*newcomer).playAcknowledgementAtANewHost,
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -59,7 +60,7 @@ func (order upgradeOrder) play(n *newcomer, deb string) {
 	n.awaitConfirmation()
 	n.upgrade(deb, order.during, vote.Down)
 
-	time.Sleep(11 * time.Minute) // 0.6.0 wakes somebody for a stop of ten minutes, unless it knows of the first alert
+	time.Sleep(11 * time.Minute) // long enough for a host that has forgotten the alert to send another
 	if now := awaitOneAlert(n.T, n.realAlerts, open); now.Key != alert.Key {
 		n.Errorf("the open alert has the key %s after the upgrade, want %s", now.Key, alert.Key)
 	}
@@ -116,6 +117,32 @@ func (n *newcomer) playUpgradeInABacklog(deb string) {
 			n.Errorf("%s counts %+v, want the %d messages that were missing to be late", h.name, m, missing)
 		}
 	}
+}
+
+// playAcknowledgementAtANewHost acknowledges an alert at the only host that has been upgraded. The two others must send no
+// further reminder.
+func (n *newcomer) playAcknowledgementAtANewHost(deb string) {
+	const repeat = 5 * time.Minute
+	n.first.upload("/etc/mailquorum/secrets/room", chatURL)
+	n.edit("\ndestinations:\n", "\ndestinations:\n  room: {type: slack, allow: "+labAllow+"}\n",
+		"page: [on-call]", "page: [on-call, room]\n  repeat: "+repeat.String())
+	n.first.show("mailquorum apply")
+	n.upgrade(deb, []int{0}, vote.Up)
+	count := func(title string) int { return strings.Count(strings.Join(n.findNews(""), "\n"), "*"+title+": ") }
+
+	n.set("tenant", "hold")
+	awaitOneAlert(n.T, n.realAlerts, open)
+	within(n.T, repeat+patience, "a reminder", func() string {
+		return findMissing(strings.Join(n.findNews(""), "\n"), "*Reminder: ")
+	})
+	n.first.show("mailquorum incidents acknowledge " + firstOutage + " | grep 'does not reach your pager'")
+
+	time.Sleep(2*repeat + time.Minute)
+	if count("Reminder") != 1 || count("Acknowledged") != 1 {
+		n.Errorf("want one reminder and one acknowledgement: %.100q", n.findNews(""))
+	}
+	n.heal()
+	awaitOneAlert(n.T, n.realAlerts, resolved)
 }
 
 // upgrade installs a package on some hosts in turn. After each, every host must count the votes of all three.
