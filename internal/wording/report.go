@@ -130,12 +130,7 @@ func describeFigures(in api.Incident, f api.Figures, now time.Time) string {
 
 	from := clockSince(in.Onset, f.Start, now)
 	isOver := !f.Recovered.IsZero()
-	fared := email + " " + predicate(in.ConditionOf(f.Service), isOver)
-	m := in.MailByService[f.Service]
-	wasAlsoHeld := in.ConditionOf(f.Service) == verdict.Refused && 4*(m.Delayed+m.NotArrived()) > m.Sent
-	if wasAlsoHeld || f.Unreadable > 0 && f.Unreadable < f.Downtime { // no single word is true of the whole time
-		fared = email + " " + predicate("down", isOver)
-	}
+	fared := email + " " + predicate(conditionThroughout(in, f.Service), isOver)
 	when := " from " + from + " to " + clockSince(in.Onset, f.Recovered, now)
 	if !isOver {
 		fared = strings.NewReplacer(" is ", " has been ", " cannot be read", " has been impossible to read").Replace(fared)
@@ -169,6 +164,17 @@ func describeFigures(in api.Incident, f api.Figures, now time.Time) string {
 			"For "+duration.Format(f.Inferred, duration.Words)+
 				" of that, the downtime is inferred from other domains with the same providers."),
 		unknown)
+}
+
+// conditionThroughout returns how a service has fared from the start of its trouble. That is just "down" if it has
+// failed in several ways, so that none of them is true of the whole time.
+func conditionThroughout(in api.Incident, service string) verdict.Condition {
+	condition, f, m := in.ConditionOf(service), in.FiguresOf(service), in.MailByService[service]
+	wasAlsoHeld := condition == verdict.Refused && 4*(m.Delayed+m.NotArrived()) > m.Sent
+	if wasAlsoHeld || f.Unreadable > 0 && f.Unreadable < f.Downtime {
+		return "down"
+	}
+	return condition
 }
 
 // Undelivered says in a few words what became of the test messages that have not arrived: "1 lost, 2 refused". It

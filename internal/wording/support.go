@@ -29,7 +29,7 @@ func SupportCase(r api.Report, lookups []api.Lookup) string {
 	}
 
 	lines := []string{
-		fmt.Sprintf("Subject: %s: mail %s %s", domain, in.ConditionOf(lookups[0].Service), when),
+		fmt.Sprintf("Subject: %s: mail %s %s", domain, conditionThroughout(in, lookups[0].Service), when),
 		"",
 		"We monitor this email with test messages" + onlyIf(r.Voters > 1, fmt.Sprintf(" from %d locations", r.Voters)) +
 			". All times are UTC.",
