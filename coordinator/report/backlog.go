@@ -11,6 +11,7 @@ import (
 	"mailquorum/internal/duration"
 	"mailquorum/internal/instant"
 	"mailquorum/internal/roster"
+	"mailquorum/probes"
 )
 
 // backlogCount works out the backlog of one service. It covers the time in which that service was in trouble, which
@@ -34,6 +35,10 @@ func newBacklogCounts(in api.Incident) map[string]*backlogCount {
 
 // add takes the service's canaries in the order of sending.
 func (b *backlogCount) add(c downtime.Canary, fate api.Fate) {
+	if fate == api.FateAwaited && c.Outcome == probes.Ambiguous { // it may yet arrive, but no server has accepted it
+		fate = api.FateFailed
+	}
+
 	one := api.Backlog{From: c.Sent, Until: c.Sent, Accepted: 1}
 	if c.Outcome.HasArrived() {
 		one.Arrived, one.LastArrival = 1, c.Sent.Add(c.Waited+c.Latency)

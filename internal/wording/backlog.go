@@ -117,12 +117,13 @@ func groupBacklogs(in api.Incident) (groups []backlogGroup) {
 
 func isDelivered(b api.Backlog) bool { return b.Missing() == 0 && !b.IsInferred }
 
-// hadOtherFates reports whether a direction had test messages that its backlog leaves out, because they were refused or
-// have an unknown fate.
+// hadOtherFates reports whether a direction had test messages that its delivered backlog leaves out, because they were
+// not accepted or have an unknown fate.
 func hadOtherFates(in api.Incident, direction roster.Direction) bool {
 	return slices.ContainsFunc(in.Services, func(service string) bool {
 		_, d := in.DomainOfService(service)
-		return d == direction && in.MailByService[service].Failed+in.MailByService[service].Unknown > 0
+		m := in.MailByService[service]
+		return d == direction && m.Failed+m.Awaited+m.Unknown > 0
 	})
 }
 
