@@ -196,7 +196,7 @@ func (c *Coordinator) readLastDay(service string, now time.Time) (dayOfMail, err
 	incidents := incidentsSince(c.Incidents(), now.Add(-day))
 	out := dayOfMail{flows: map[string]api.Flow{}}
 	var all, arrived []downtime.Canary
-	calm := map[string][]downtime.Canary{}
+	calm := map[string]*downtime.UsualTimes{"": {}}
 
 	err := c.cfg.History.ReadOutcomes(service, now.Add(-day), now, func(x downtime.Canary) {
 		if x.Confirm || x.SetAside != "" {
@@ -206,9 +206,12 @@ func (c *Coordinator) readLastDay(service string, now time.Time) (dayOfMail, err
 		if x.Outcome.HasArrived() {
 			arrived = append(arrived, x)
 		}
+		if calm[x.Region] == nil {
+			calm[x.Region] = &downtime.UsualTimes{}
+		}
 		if !x.IsInTrouble(service, incidents) {
-			calm[""] = append(calm[""], x)
-			calm[x.Region] = append(calm[x.Region], x)
+			calm[""].Add(x)
+			calm[x.Region].Add(x)
 		}
 	})
 	if len(arrived) == 0 {
@@ -223,14 +226,18 @@ func (c *Coordinator) readLastDay(service string, now time.Time) (dayOfMail, err
 		}
 	}
 
-	showsUsual := downtime.ShowsUsual(calm[""])
+	showsUsual := calm[""].Known() > 0
 	for region, flow := range out.flows {
 		if showsUsual {
-			flow.Usual = downtime.Usual(calm[region])
+			flow.Usual = calm[region].Estimate()
 		}
 		if region == "" {
 			step := traffic.SlotOf(api.Range{From: all[0].Sent, To: now})
-			flow.Samples = traffic.Samples(all, step, c.node.Roster.IntervalOf(service))
+			sampler := traffic.Sampler{Step: step, Interval: c.node.Roster.IntervalOf(service)}
+			for _, x := range all {
+				sampler.Add(x)
+			}
+			flow.Samples = sampler.Samples()
 		}
 		out.flows[region] = flow
 	}

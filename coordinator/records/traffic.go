@@ -65,9 +65,27 @@ func (rs *Records) ReadTraffic(services []string, r api.Range) (api.Traffic, err
 		if t.IsEarliest && len(spans) > 0 && spans[0].State == downtime.Unknown {
 			spans = spans[1:] // the time before the first measurement is not a gap in the monitoring
 		}
-		t.Directions[name] = s.Summarize(t.Range, spans, rs.Node.Roster.IntervalOf(name))
+		if t.Directions[name], err = rs.readDirection(s, t.Range, spans); err != nil {
+			return api.Traffic{}, err
+		}
 	}
 	return t, nil
+}
+
+func (rs *Records) readDirection(s traffic.Service, r api.Range, spans []downtime.Span) (api.DirectionTraffic, error) {
+	lanes := traffic.NewLanes(r)
+	counter := traffic.Counter{Service: s}
+	sampler := traffic.Sampler{Step: traffic.SlotOf(r), Interval: rs.Node.Roster.IntervalOf(s.Name)}
+	err := rs.History.ReadWithScans(s.Name, r.From, r.To, func(c downtime.Canary) {
+		lanes.Add(s, c)
+		counter.Add(c)
+		sampler.Add(c)
+	})
+
+	t, drawn := counter.Count(r, spans), lanes.Draw()
+	t.Lanes, t.Slot = drawn.Lanes, drawn.Slot
+	t.Samples = sampler.Samples()
+	return t, err
 }
 
 // ReadFigures returns the figures of all services of the present configuration, as ReadTraffic has them for the last
@@ -91,16 +109,14 @@ func (rs *Records) ReadFigures(now time.Time) (map[string]api.ServiceFigures, er
 		if s.Watch.Lanes, err = rs.ReadLanes(service.Name, day.From, now); err != nil {
 			return nil, err
 		}
-		err = rs.History.ReadScheduled(service.Name, day.From, now, func(c downtime.Canary) {
-			s.Canaries = append(s.Canaries, c)
-		})
-		if err != nil {
+		counter := traffic.Counter{Service: s}
+		if err := rs.History.ReadScheduled(service.Name, day.From, now, counter.Add); err != nil {
 			return nil, err
 		}
 
 		spans = downtime.Assign(spans, service, incidents)
 		all[service.Name] = api.ServiceFigures{
-			Day:   s.Count(day, downtime.Clip(spans, day.From, now)),
+			Day:   counter.Count(day, downtime.Clip(spans, day.From, now)),
 			Month: traffic.AddUp(downtime.Clip(spans, monthAgo, now)),
 		}
 	}
@@ -109,11 +125,7 @@ func (rs *Records) ReadFigures(now time.Time) (map[string]api.ServiceFigures, er
 
 func (rs *Records) readService(name string, r api.Range, incidents []api.Incident) (s traffic.Service, err error) {
 	s = traffic.Service{Name: name, Watch: downtime.Watch{Now: time.Now()}, Incidents: incidentsOf(name, incidents)}
-	if s.Watch.Lanes, err = rs.ReadLanes(name, r.From, r.To.Add(roster.TrackedFor)); err != nil {
-		return s, err
-	}
-
-	err = rs.History.ReadWithScans(name, r.From, r.To, func(c downtime.Canary) { s.Canaries = append(s.Canaries, c) })
+	s.Watch.Lanes, err = rs.ReadLanes(name, r.From, r.To.Add(roster.TrackedFor))
 	return s, err
 }
 
@@ -142,18 +154,25 @@ func (rs *Records) ReadIncidentTraffic(in api.Incident) (api.Traffic, error) {
 	margin := max(minMargin, end.Sub(in.Onset)/8)
 	t.From, t.To = in.Onset.Add(-margin), instant.Min(end.Add(margin), now)
 
-	byDirection := map[roster.Direction][]traffic.Service{}
+	byDirection := map[roster.Direction]*traffic.Lanes{}
 	for _, name := range in.Services {
 		s, err := rs.readService(name, t.Range, []api.Incident{in})
 		if err != nil {
 			return api.Traffic{}, err
 		}
+
 		_, direction := in.DomainOfService(name)
-		byDirection[direction] = append(byDirection[direction], s)
+		if byDirection[direction] == nil {
+			byDirection[direction] = traffic.NewLanes(t.Range)
+		}
+		add := func(c downtime.Canary) { byDirection[direction].Add(s, c) }
+		if err := rs.History.ReadWithScans(name, t.From, t.To, add); err != nil {
+			return api.Traffic{}, err
+		}
 	}
 
-	for direction, services := range byDirection {
-		t.Directions[string(direction)] = traffic.DrawLanes(t.Range, services...)
+	for direction, lanes := range byDirection {
+		t.Directions[string(direction)] = lanes.Draw()
 	}
 	return t, nil
 }
@@ -207,9 +226,13 @@ func (rs *Records) ReadMessage(service string, sent time.Time, id probes.ID) (ap
 	if err != nil {
 		return api.Message{}, err
 	}
+	counter := traffic.Counter{Service: s}
+	if err := rs.History.ReadOutcomes(service, dayBefore.From, dayBefore.To, counter.Add); err != nil {
+		return api.Message{}, err
+	}
 
 	c := downtime.NewCanary(row.Region, row.Canary)
-	m := api.Message{Canary: s.Describe(c), Details: row.Canary, IsThinned: row.IsThinned, Usual: s.Usual()}
+	m := api.Message{Canary: s.Describe(c), Details: row.Canary, IsThinned: row.IsThinned, Usual: counter.Usual()}
 	for _, in := range s.Incidents {
 		if c.IsInTrouble(service, []api.Incident{in}) {
 			m.Incident = in.ID

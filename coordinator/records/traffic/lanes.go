@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"mailquorum/coordinator/records/downtime"
 	"mailquorum/internal/api"
 	"mailquorum/internal/instant"
 )
@@ -35,45 +36,75 @@ func SlotOf(r api.Range) time.Duration {
 	return 24 * time.Hour
 }
 
-// DrawLanes returns the Lanes and the Slot of some services together. Each test message has a bar of its own, unless a
-// lane has too many. Each bar then stands for a slot of time.
-func DrawLanes(r api.Range, services ...Service) api.DirectionTraffic {
-	bars := map[string][]api.Bar{}
-	gaps := map[string][]api.Gap{}
-	t := api.DirectionTraffic{Lanes: map[string]api.Lane{}}
+// Lanes draws the test messages of some services together. Each has a bar of its own, unless a lane has too many. Each
+// bar then stands for a slot of time, so the memory that it takes does not grow with the number of messages.
+type Lanes struct {
+	shown   api.Range
+	maxBars int
+	slot    time.Duration // how long the slots are, once they are needed
+	isDense bool          // they are
 
-	if countLongestLane(services) > maxBars {
-		t.Slot = SlotOf(r)
-	}
-	for _, s := range services {
-		for _, c := range s.Canaries {
-			if !c.IsScan {
-				bars[c.Region] = addBar(bars[c.Region], s.Describe(c), t.Slot)
-			}
-		}
-		s.addGaps(gaps)
-	}
-
-	for region := range bars {
-		t.Lanes[region] = api.Lane{Bars: bars[region]}
-	}
-	for region := range gaps {
-		t.Lanes[region] = api.Lane{Bars: bars[region], Gaps: JoinGaps(gaps[region], r)}
-	}
-	return t
+	bars map[string][]api.Bar // by region
+	gaps map[string][]api.Gap
+	open map[sender]int // the index of the gap to which the sender's last message belongs
 }
 
-func countLongestLane(services []Service) (longest int) {
-	counts := map[string]int{}
-	for _, s := range services {
-		for _, c := range s.Canaries {
-			if !c.IsScan {
-				counts[c.Region]++
-				longest = max(longest, counts[c.Region])
-			}
-		}
+type sender struct{ service, region string }
+
+// NewLanes returns empty lanes for a range of time.
+func NewLanes(r api.Range) *Lanes {
+	return &Lanes{
+		shown:   r,
+		maxBars: maxBars,
+		slot:    SlotOf(r),
+		bars:    map[string][]api.Bar{},
+		gaps:    map[string][]api.Gap{},
+		open:    map[sender]int{},
 	}
-	return longest
+}
+
+// Add takes a canary, or the record of a time in which a mailbox was not read. Add those of each service oldest first.
+func (l *Lanes) Add(s Service, c downtime.Canary) {
+	l.addGap(sender{s.Name, c.Region}, c)
+	if !c.IsScan {
+		l.addMessage(c.Region, s.Describe(c))
+	}
+}
+
+func (l *Lanes) addMessage(lane string, c api.Canary) {
+	l.bars[lane] = addBar(l.bars[lane], c, l.slotInUse())
+	if l.isDense || len(l.bars[lane]) <= l.maxBars {
+		return
+	}
+
+	l.isDense = true
+	for name, single := range l.bars {
+		var slots []api.Bar
+		for _, b := range single {
+			slots = addBar(slots, b.Canary, l.slot)
+		}
+		l.bars[name] = slots
+	}
+}
+
+// slotInUse returns 0 while each test message has a bar of its own.
+func (l *Lanes) slotInUse() time.Duration {
+	if l.isDense {
+		return l.slot
+	}
+	return 0
+}
+
+// Draw returns the Lanes and the Slot. Nothing may be added afterwards.
+func (l *Lanes) Draw() api.DirectionTraffic {
+	t := api.DirectionTraffic{Lanes: map[string]api.Lane{}, Slot: l.slotInUse()}
+	for region, bars := range l.bars {
+		t.Lanes[region] = api.Lane{Bars: bars}
+	}
+	for region, gaps := range l.gaps {
+		t.Lanes[region] = api.Lane{Bars: l.bars[region], Gaps: JoinGaps(gaps, l.shown)}
+	}
+	return t
 }
 
 // addBar adds a canary to bars that are sorted by time. Unless slot is 0, it joins the bar of its slot.
@@ -92,29 +123,24 @@ func addBar(bars []api.Bar, c api.Canary, slot time.Duration) []api.Bar {
 	return bars
 }
 
-// addGaps adds the service's gaps to those of each region. Messages in a row that were set aside for one reason are one
-// gap.
-func (s Service) addGaps(byRegion map[string][]api.Gap) {
-	open := map[string]int{} // by region: the index of the gap that its last message belongs to
+// addGap notes the gap that a canary shows, if any. Messages in a row that were set aside for one reason are one gap.
+func (l *Lanes) addGap(from sender, c downtime.Canary) {
+	gaps := l.gaps[c.Region]
+	gap := api.Gap{Range: api.Range{From: c.Sent, To: c.Sent}, Excuse: c.SetAside}
+	i, isOpen := l.open[from]
 
-	for _, c := range s.Canaries {
-		gaps := byRegion[c.Region]
-		gap := api.Gap{Range: api.Range{From: c.Sent, To: c.Sent}, Excuse: c.SetAside}
-		i, isOpen := open[c.Region]
-
-		switch {
-		case c.IsScan && (c.SetAside != "" || c.HasFailed):
-			gap.To = c.Sent.Add(c.Latency)
-			byRegion[c.Region] = append(gaps, gap)
-		case c.IsScan:
-		case c.SetAside == "":
-			delete(open, c.Region)
-		case isOpen && gaps[i].Excuse == c.SetAside:
-			gaps[i].To = c.Sent
-		default:
-			open[c.Region] = len(gaps)
-			byRegion[c.Region] = append(gaps, gap)
-		}
+	switch {
+	case c.IsScan && (c.SetAside != "" || c.HasFailed):
+		gap.To = c.Sent.Add(c.Latency)
+		l.gaps[c.Region] = append(gaps, gap)
+	case c.IsScan:
+	case c.SetAside == "":
+		delete(l.open, from)
+	case isOpen && gaps[i].Excuse == c.SetAside:
+		gaps[i].To = c.Sent
+	default:
+		l.open[from] = len(gaps)
+		l.gaps[c.Region] = append(gaps, gap)
 	}
 }
 

@@ -1,6 +1,8 @@
 // Package traffic sums up the test messages of a range of time for the status page: a lane of bars for each region, and
 // the figures of each direction. It is pure. It counts and measures with package downtime, as the reports do, so that
 // the page and the reports cannot disagree.
+//
+// It takes the messages one by one, and does not keep them: 90 days of one direction can have 777,600.
 package traffic
 
 import (
@@ -15,12 +17,11 @@ import (
 	"mailquorum/internal/roster"
 )
 
-// Service is what the history has of one service in a range of time.
+// Service is what is needed to tell the fate of one service's test messages in a range of time.
 type Service struct {
 	Name      string
-	Canaries  []downtime.Canary // oldest first, with the records of the times in which the mailbox was not read
-	Watch     downtime.Watch    // with the summaries of the range, and of the week after it
-	Incidents []api.Incident    // at least those that overlap the range
+	Watch     downtime.Watch // with the summaries of the range, and of the week after it
+	Incidents []api.Incident // at least those that overlap the range
 }
 
 // Describe returns one of the service's canaries with its fate. Within an incident, a message is late if the incident's
@@ -52,67 +53,63 @@ func (s Service) Describe(c downtime.Canary) api.Canary {
 // isUnderWay reports whether a canary has been accepted, and is not overdue yet.
 func isUnderWay(c downtime.Canary) bool { return c.Outcome.Open() && !c.HasFailed && c.SetAside == "" }
 
-// Summarize returns the service's traffic in a range. spans are those of that range, and have passed through
-// downtime.Assign. interval is the time between two of the service's scheduled canaries.
-func (s Service) Summarize(r api.Range, spans []downtime.Span, interval time.Duration) api.DirectionTraffic {
-	t, drawn := s.Count(r, spans), DrawLanes(r, s)
-	t.Lanes, t.Slot = drawn.Lanes, drawn.Slot
-	t.Spans = listTrouble(spans)
-	t.Samples = Samples(s.Canaries, SlotOf(r), interval)
-	t.Usual = s.Usual()
-	return t
+// Counter works out the figures of one service. Set Service before the first Add.
+type Counter struct {
+	Service
+
+	latencies   downtime.Latencies
+	usual       downtime.UsualTimes
+	lastArrival time.Time
+	underWay    int
+	noResult    int // how many of those have passed their deadline
 }
 
-// Count is the part of Summarize that draws nothing. It returns Uptime, Mail, NoResult, Median, P95 and LastArrival.
-func (s Service) Count(r api.Range, spans []downtime.Span) api.DirectionTraffic {
-	t := api.DirectionTraffic{Uptime: AddUp(spans), Mail: s.Watch.CountScheduled(r.From, r.To)}
-
-	var latencies []time.Duration
-	for _, c := range s.Canaries {
-		if c.Outcome.HasArrived() && !c.IsScan {
-			t.LastArrival = instant.Max(t.LastArrival, c.Sent.Add(c.Waited+c.Latency))
-		}
-
-		switch {
-		case !isScheduled(c):
-		case c.Outcome.HasArrived():
-			latencies = append(latencies, max(c.Latency, time.Millisecond))
-		case isUnderWay(c) && t.Mail.Awaited > 0:
-			t.Mail.Awaited--
-			t.Mail.Sent--
-			if s.Watch.Now.Sub(c.Sent) > roster.DefaultDeadline { // its region is silent, or cannot read the mailbox
-				t.NoResult++
-			}
-		}
+// Add takes one of the service's canaries.
+func (n *Counter) Add(c downtime.Canary) {
+	if c.Outcome.HasArrived() && !c.IsScan {
+		n.lastArrival = instant.Max(n.lastArrival, c.Sent.Add(c.Waited+c.Latency))
 	}
 
-	slices.Sort(latencies)
-	t.Median = percentile(latencies, 50)
-	t.P95 = percentile(latencies, 95)
-	return t
+	switch {
+	case !isScheduled(c):
+	case c.Outcome.HasArrived():
+		n.latencies.Add(c.Latency)
+		if !c.IsInTrouble(n.Name, n.Incidents) {
+			n.usual.Add(c)
+		}
+	case isUnderWay(c):
+		n.underWay++
+		if n.Watch.Now.Sub(c.Sent) > roster.DefaultDeadline { // its region is silent, or cannot read the mailbox
+			n.noResult++
+		}
+	}
+}
+
+// Usual returns how long the service's mail usually takes apart from its incidents, or 0 if too few messages show that.
+func (n *Counter) Usual() time.Duration { return n.usual.Known() }
+
+// Count returns the service's traffic in a range, without Lanes, Slot and Samples. spans are those of that range, and
+// have passed through downtime.Assign.
+func (n *Counter) Count(r api.Range, spans []downtime.Span) api.DirectionTraffic {
+	mail := n.Watch.CountScheduled(r.From, r.To)
+	underWay := min(n.underWay, mail.Awaited) // the summaries may lack the newest messages
+	mail.Awaited -= underWay
+	mail.Sent -= underWay
+
+	return api.DirectionTraffic{
+		Spans:       listTrouble(spans),
+		Uptime:      AddUp(spans),
+		Mail:        mail,
+		NoResult:    min(n.noResult, underWay),
+		Median:      n.latencies.Percentile(50),
+		P95:         n.latencies.Percentile(95),
+		Usual:       n.Usual(),
+		LastArrival: n.lastArrival,
+	}
 }
 
 // isScheduled reports whether a canary is a scheduled test message that its region has not set aside.
 func isScheduled(c downtime.Canary) bool { return !c.IsScan && !c.Confirm && c.SetAside == "" }
-
-// Usual returns how long the service's mail usually takes apart from its incidents, or 0 if too few messages show that.
-func (s Service) Usual() time.Duration {
-	calm := slices.DeleteFunc(slices.Clone(s.Canaries), func(c downtime.Canary) bool {
-		return !isScheduled(c) || c.IsInTrouble(s.Name, s.Incidents)
-	})
-	if !downtime.ShowsUsual(calm) {
-		return 0
-	}
-	return downtime.Usual(calm)
-}
-
-// percentile returns the pth percentile of sorted values by the nearest-rank method, or 0 if there are none.
-func percentile(sorted []time.Duration, p int) time.Duration {
-	if len(sorted) == 0 {
-		return 0
-	}
-	return sorted[(len(sorted)*p-1)/100]
-}
 
 // AddUp returns the minutes of some spans, as an incident's figures count them.
 func AddUp(spans []downtime.Span) (u api.Uptime) {
@@ -146,36 +143,44 @@ func listTrouble(spans []downtime.Span) (trouble []api.IncidentSpan) {
 	return trouble
 }
 
-// Samples returns a sample for each step of time in which scheduled canaries were sent, oldest first. It is the message
-// with the median delivery time, at the time when that very message was sent, so a delay never shows before its cause.
-// An empty sample marks a step in which messages failed and none arrived, and a pause of more than three intervals.
-func Samples(canaries []downtime.Canary, step, interval time.Duration) (samples []api.Sample) {
-	var ofStep []api.Sample
-	for _, c := range canaries {
-		if !isScheduled(c) || isUnderWay(c) {
-			continue
-		}
+// Sampler finds a sample for each Step of time in which scheduled canaries were sent. It is the message with the median
+// delivery time, at the time when that very message was sent, so a delay never shows before its cause. An empty sample
+// marks a step in which messages failed and none arrived, and a pause of more than three intervals.
+type Sampler struct {
+	Step     time.Duration
+	Interval time.Duration // between two of the service's scheduled canaries
 
-		if n := len(ofStep); n > 0 && !c.Sent.Truncate(step).Equal(ofStep[0].At.Truncate(step)) {
-			previous := ofStep[n-1].At
-			samples = append(samples, medianSample(ofStep))
-			ofStep = ofStep[:0]
-			if c.Sent.Sub(previous) > step+3*interval {
-				samples = append(samples, api.Sample{At: previous})
-			}
-		}
+	samples, ofStep []api.Sample
+}
 
-		sample := api.Sample{At: c.Sent}
-		if c.Outcome.HasArrived() {
-			sample.Latency = max(c.Latency, time.Millisecond)
-		}
-		ofStep = append(ofStep, sample)
+// Add takes the canaries of one service, oldest first.
+func (s *Sampler) Add(c downtime.Canary) {
+	if !isScheduled(c) || isUnderWay(c) {
+		return
 	}
 
-	if len(ofStep) > 0 {
-		samples = append(samples, medianSample(ofStep))
+	if n := len(s.ofStep); n > 0 && !c.Sent.Truncate(s.Step).Equal(s.ofStep[0].At.Truncate(s.Step)) {
+		previous := s.ofStep[n-1].At
+		s.samples = append(s.samples, medianSample(s.ofStep))
+		s.ofStep = s.ofStep[:0]
+		if c.Sent.Sub(previous) > s.Step+3*s.Interval {
+			s.samples = append(s.samples, api.Sample{At: previous})
+		}
 	}
-	return samples
+
+	sample := api.Sample{At: c.Sent}
+	if c.Outcome.HasArrived() {
+		sample.Latency = max(c.Latency, time.Millisecond)
+	}
+	s.ofStep = append(s.ofStep, sample)
+}
+
+// Samples returns the samples, oldest first. Nothing may be added afterwards.
+func (s *Sampler) Samples() []api.Sample {
+	if len(s.ofStep) == 0 {
+		return nil
+	}
+	return append(s.samples, medianSample(s.ofStep))
 }
 
 // medianSample returns the median of the samples that have a latency, or else the first. It sorts its argument.

@@ -1,6 +1,7 @@
 package traffic
 
 import (
+	"runtime"
 	"slices"
 	"testing"
 	"time"
@@ -35,8 +36,32 @@ func sent(minute int, r downtime.Result, seconds time.Duration) downtime.Canary 
 	return downtime.Canary{ID: probes.NewID(), Region: "eu", Sent: at(minute), Result: r, Latency: seconds * time.Second}
 }
 
-func serviceOf(canaries ...downtime.Canary) Service {
-	return Service{Name: "mail", Canaries: canaries, Watch: downtime.Watch{Lanes: downtime.Summarize(canaries)}}
+// recorded is a service with its canaries.
+type recorded struct {
+	Service
+	Canaries []downtime.Canary
+}
+
+func serviceOf(canaries ...downtime.Canary) recorded {
+	return recorded{Service{Name: "mail", Watch: downtime.Watch{Lanes: downtime.Summarize(canaries)}}, canaries}
+}
+
+func drawLanes(r api.Range, services ...recorded) api.DirectionTraffic {
+	lanes := NewLanes(r)
+	for _, s := range services {
+		for _, c := range s.Canaries {
+			lanes.Add(s.Service, c)
+		}
+	}
+	return lanes.Draw()
+}
+
+func findSamples(canaries []downtime.Canary, step, interval time.Duration) []api.Sample {
+	sampler := Sampler{Step: step, Interval: interval}
+	for _, c := range canaries {
+		sampler.Add(c)
+	}
+	return sampler.Samples()
 }
 
 func TestFiguresLeaveOutFollowUpsAndMessagesUnderWay(t *testing.T) {
@@ -51,8 +76,11 @@ func TestFiguresLeaveOutFollowUpsAndMessagesUnderWay(t *testing.T) {
 		{From: at(10), To: at(13), State: downtime.Unknown},
 	}
 
-	got := s.Summarize(minutes(0, 13), spans, 2*time.Minute)
-	got.Lanes, got.Samples = nil, nil
+	counter := Counter{Service: s.Service}
+	for _, c := range s.Canaries {
+		counter.Add(c)
+	}
+	got := counter.Count(minutes(0, 13), spans)
 	want := api.DirectionTraffic{
 		Spans: []api.IncidentSpan{
 			{Span: api.Span{From: at(4), To: at(6), State: api.Degraded, Minutes: 2, Down: 1}},
@@ -67,11 +95,18 @@ func TestFiguresLeaveOutFollowUpsAndMessagesUnderWay(t *testing.T) {
 		LastArrival: at(4).Add(90 * time.Second),
 	}
 	if diff := cmp.Diff(want, got); diff != "" {
-		t.Errorf("Summarize (-want +got):\n%s", diff)
+		t.Errorf("Count (-want +got):\n%s", diff)
 	}
 }
 
 func TestPercentilesAreByNearestRank(t *testing.T) {
+	percentile := func(milliseconds []time.Duration, p int) time.Duration {
+		var l downtime.Latencies
+		for _, n := range milliseconds {
+			l.Add(n * time.Millisecond)
+		}
+		return l.Percentile(p) / time.Millisecond
+	}
 	var values []time.Duration
 	for i := range 20 {
 		values = append(values, time.Duration(i+1))
@@ -100,7 +135,7 @@ func TestBarsHideNothing(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		length := rapid.SampledFrom([]int{120, 1440, 7 * 1440, 90 * 1440}).Draw(t, "minutes")
 		results := rapid.SampledFrom([]downtime.Result{onTime, onTime, late, refused, overdue, underWay, cutOff, followUp})
-		services := make([]Service, rapid.IntRange(1, 2).Draw(t, "services"))
+		services := make([]recorded, rapid.IntRange(1, 2).Draw(t, "services"))
 		var all []api.Canary
 		for i := range services {
 			n := rapid.SampledFrom([]int{0, 20, maxBars, 3 * maxBars}).Draw(t, "messages")
@@ -111,7 +146,7 @@ func TestBarsHideNothing(t *testing.T) {
 			}
 		}
 
-		drawn := DrawLanes(minutes(0, length), services...)
+		drawn := drawLanes(minutes(0, length), services...)
 		bars := drawn.Lanes["eu"].Bars
 		if hasSlots := drawn.Slot > 0; hasSlots != (len(all) > maxBars) || len(bars) > maxBars {
 			t.Fatalf("%d messages give %d bars, with slots of %v", len(all), len(bars), drawn.Slot)
@@ -151,7 +186,7 @@ func TestGapsAreOneRegionsOwn(t *testing.T) {
 	s := serviceOf(sent(-30, off, 35*60), sent(20, cutOff, 0), elsewhere, sent(27, cutOff, 0), sent(34, onTime, 3),
 		sent(41, cutOff, 0), sent(60, unreadable, 600))
 
-	lanes := DrawLanes(minutes(0, 120), s).Lanes
+	lanes := drawLanes(minutes(0, 120), s).Lanes
 	want := []api.Gap{
 		{Range: minutes(0, 5), Excuse: excuse.Off},
 		{Range: minutes(20, 27), Excuse: excuse.Network},
@@ -180,14 +215,37 @@ func TestADelayIsDrawnWhenTheDelayedMessageWasSent(t *testing.T) {
 		{At: at(31)},
 		{At: at(300), Latency: 6 * time.Second},
 	}
-	if diff := cmp.Diff(want, Samples(canaries, 15*time.Minute, 2*time.Minute)); diff != "" {
+	if diff := cmp.Diff(want, findSamples(canaries, 15*time.Minute, 2*time.Minute)); diff != "" {
 		t.Errorf("samples (-want +got):\n%s", diff)
 	}
 }
 
 func TestALineOfRareMessagesIsUnbroken(t *testing.T) {
 	canaries := []downtime.Canary{sent(0, onTime, 4), sent(240, onTime, 4), sent(480, onTime, 4)}
-	if got := Samples(canaries, 15*time.Minute, 4*time.Hour); len(got) != 3 {
+	if got := findSamples(canaries, 15*time.Minute, 4*time.Hour); len(got) != 3 {
 		t.Errorf("samples of a message every four hours = %v, want three, and no break", got)
+	}
+}
+
+// With `interval: 10s`, one look at 90 days once took 520 MB.
+func TestNinetyDaysOfMessagesTakeLittleMemory(t *testing.T) {
+	r := minutes(0, 90*1440)
+	lanes, counter, sampler := NewLanes(r), Counter{}, Sampler{Step: SlotOf(r), Interval: 10 * time.Second}
+
+	var before, after runtime.MemStats
+	runtime.ReadMemStats(&before)
+	for c := sent(0, onTime, 0); c.Sent.Before(r.To); c.Sent = c.Sent.Add(10 * time.Second) {
+		c.Latency = (c.Latency + time.Millisecond) % (10 * time.Second)
+		lanes.Add(Service{}, c)
+		counter.Add(c)
+		sampler.Add(c)
+	}
+	runtime.ReadMemStats(&after)
+
+	if allocated := after.TotalAlloc - before.TotalAlloc; allocated > 10<<20 {
+		t.Errorf("the messages have taken %d MB, want at most 10", allocated>>20)
+	}
+	if bars := lanes.Draw().Lanes["eu"].Bars; len(bars) != 90 || bars[89].Count != 8640 {
+		t.Errorf("got %d bars, want 90 of 8,640 messages each", len(bars))
 	}
 }
