@@ -89,7 +89,7 @@ func (c *Coordinator) withMail(st api.Status) api.Status {
 		s.Interval = c.node.Roster.TurnOf(s.Name)
 		if k := slices.IndexFunc(st.Incidents, func(in api.Incident) bool { return in.ID == s.Incident }); k >= 0 {
 			s.Usual = cmp.Or(s.Usual, votedUsual(s)) // of a service whose trouble is only inferred
-			if counted, ok := st.Incidents[k].MailByService[s.Name]; ok {
+			if counted, ok := st.Incidents[k].MailByService[s.Name]; ok && st.Incidents[k].TestedFor(s.Name) == s.Name {
 				s.Usual = counted.Usual
 			}
 		}

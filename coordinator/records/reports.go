@@ -170,7 +170,7 @@ func (rs *Records) readWatch(in api.Incident) (report.Watch, error) {
 
 // readMail passes an incident's canaries to add, one service after another, as far as they were sent before until.
 func readMail(h *history.History, in api.Incident, until time.Time, add func(history.Row)) (damaged int, err error) {
-	for _, service := range in.Services {
+	for _, service := range in.CountedServices() {
 		n, err := h.ReadCanaries(service, in.Onset, until, add)
 		damaged += n
 		if err != nil {

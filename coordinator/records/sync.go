@@ -424,7 +424,7 @@ func (s *syncer) Prune(ctx context.Context, now time.Time) error {
 	log := s.Terms()
 	keep := func(service string) (periods []history.Period) {
 		for _, in := range incidents {
-			if slices.Contains(in.Services, service) {
+			if in.Affects(service) {
 				before := report.UsualIntervals * log.At(in.Onset).IntervalOf(service)
 				periods = append(periods, history.Period{From: in.Onset.Add(-before), To: cmp.Or(in.Closed, now)})
 			}

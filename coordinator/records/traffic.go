@@ -131,7 +131,7 @@ func (rs *Records) readService(name string, r api.Range, incidents []api.Inciden
 
 func incidentsOf(service string, all []api.Incident) (own []api.Incident) {
 	for i := range all {
-		if slices.Contains(all[i].Services, service) {
+		if all[i].Affects(service) {
 			own = append(own, all[i])
 		}
 	}
@@ -154,8 +154,12 @@ func (rs *Records) ReadIncidentTraffic(in api.Incident) (api.Traffic, error) {
 	margin := max(minMargin, end.Sub(in.Onset)/8)
 	t.From, t.To = in.Onset.Add(-margin), instant.Min(end.Add(margin), now)
 
+	newLanes := traffic.NewLanes
+	if len(in.Inferred) > 0 {
+		newLanes = traffic.NewCoarseLanes
+	}
 	byDirection := map[roster.Direction]*traffic.Lanes{}
-	for _, name := range in.Services {
+	for _, name := range in.AllServices() {
 		s, err := rs.readService(name, t.Range, []api.Incident{in})
 		if err != nil {
 			return api.Traffic{}, err
@@ -163,7 +167,7 @@ func (rs *Records) ReadIncidentTraffic(in api.Incident) (api.Traffic, error) {
 
 		_, direction := in.DomainOfService(name)
 		if byDirection[direction] == nil {
-			byDirection[direction] = traffic.NewLanes(t.Range)
+			byDirection[direction] = newLanes(t.Range)
 		}
 		add := func(c downtime.Canary) { byDirection[direction].Add(s, c) }
 		if err := rs.History.ReadWithScans(name, t.From, t.To, add); err != nil {

@@ -24,7 +24,7 @@ type backlogCount struct {
 // newBacklogCounts returns a count for each service of an incident that has its spans.
 func newBacklogCounts(in api.Incident) map[string]*backlogCount {
 	counts := map[string]*backlogCount{}
-	for _, service := range in.Services {
+	for _, service := range in.CountedServices() {
 		counts[service] = &backlogCount{}
 		if f := in.FiguresOf(service); f.IsMeasured {
 			counts[service].From, counts[service].Until = f.Start, instant.Max(f.Start, f.Recovered)

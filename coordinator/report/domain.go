@@ -2,6 +2,7 @@ package report
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -15,10 +16,11 @@ import (
 // own start, end and tally. A single route counts as a domain. The error is that of Read, or wraps api.ErrNotFound.
 func (c Counter) NarrowToDomain(in api.Incident, domain string, now time.Time) (api.Incident, error) {
 	paths := map[string]*roster.Path{}
-	for _, service := range in.Services {
+	for _, service := range in.CountedServices() {
 		if name, _ := in.DomainOfService(service); strings.EqualFold(name, domain) {
 			s, _ := c.Roster.Service(service)
 			paths[service] = s.Path
+			in = asIfTested(in, s)
 		}
 	}
 	if len(paths) == 0 {
@@ -36,11 +38,40 @@ func (c Counter) NarrowToDomain(in api.Incident, domain string, now time.Time) (
 
 	tally, err := c.CountMail(own, now, own.Uncounted)
 	tally.Waits = own.Waits
+	if len(in.Inferred) > 0 { // its own few test messages do not show the backlog
+		tally.Backlogs = own.Backlogs
+	}
 	own.Tally = tally
 
 	own = own.WithMeasuredTimes()
 	own.Timeline = listBareEvents(own)
 	return own, err
+}
+
+// asIfTested makes an inferred service one of the incident's own, with the state and the suspects of the service from
+// which it is inferred. It changes nothing for another service.
+func asIfTested(in api.Incident, s roster.Service) api.Incident {
+	tested := in.TestedFor(s.Name)
+	if tested == s.Name || s.Path == nil {
+		return in
+	}
+
+	in.Services = append(slices.Clip(in.Services), s.Name)
+	names := map[string]string{s.Name: s.Path.Domain}
+	maps.Copy(names, in.DomainNames)
+	in.DomainNames = names
+
+	for _, impact := range filter(in.Impacts, func(i api.Impact) bool { return i.Service == tested }) {
+		impact.Service, impact.Routes = s.Name, nil
+		impact.Suspects = filter(impact.Suspects, s.Path.MaySuspect)
+		in.Impacts = append(slices.Clip(in.Impacts), impact)
+	}
+	for _, suspicion := range in.SuspicionsOf(tested) {
+		suspicion.Service = s.Name
+		suspicion.Suspects = filter(suspicion.Suspects, s.Path.MaySuspect)
+		in.Suspicions = append(slices.Clip(in.Suspicions), suspicion)
+	}
+	return in
 }
 
 // filter returns a new list of the items that isWanted accepts.

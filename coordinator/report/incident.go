@@ -155,24 +155,32 @@ func incidentDetails(r api.Report) (details []Section) {
 	return append(details, Section{Title: "How it was measured", List: wording.IncidentMethod(r)})
 }
 
-// domainSection has a row for each domain of an incident.
+// domainSection has a row for each domain that has confirmed an incident, and one for all others.
 func domainSection(r api.Report, domains []string) Section {
 	in := r.Incident
 	s := newTableSection("Affected domains", "Domain", "Downtime", "Test messages",
 		"On time", "Late", "Refused, not arrived or lost")
-	for _, domain := range domains {
-		var m api.Mail
-		var down time.Duration
-		for _, service := range in.Services {
-			if name, _ := in.DomainOfService(service); name == domain {
-				m = m.Plus(in.MailByService[service])
-				down = max(down, in.FiguresOf(service).Downtime)
-			}
-		}
 
-		s.addRow(domain, formatMinutes(int(down/time.Minute)), m.Counted(),
-			m.OnTime, m.Delayed, m.Counted()-m.OnTime-m.Delayed)
+	mail := map[string]api.Mail{} // by domain; "" stands for all that have no row of their own
+	down := map[string]time.Duration{}
+	for _, service := range in.CountedServices() {
+		domain, _ := in.DomainOfService(service)
+		if !slices.Contains(domains, domain) {
+			domain = ""
+		}
+		mail[domain] = mail[domain].Plus(in.MailByService[service])
+		down[domain] = max(down[domain], in.FiguresOf(service).Downtime)
+	}
+
+	addRow := func(name, downtime string, m api.Mail) {
+		s.addRow(name, downtime, m.Counted(), m.OnTime, m.Delayed, m.Counted()-m.OnTime-m.Delayed)
+	}
+	for _, domain := range domains {
+		addRow(domain, formatMinutes(int(down[domain]/time.Minute)), mail[domain])
 		s.linkRow(WithDomain("reports/"+in.ID, domain))
+	}
+	if others, exist := mail[""]; exist {
+		addRow("The other domains with the same providers", "inferred", others)
 	}
 	return s
 }

@@ -76,6 +76,12 @@ func (s *server) showIncident(w http.ResponseWriter, r *http.Request) error {
 func (p *incidentPage) addLanes(in api.Incident, t api.Traffic) {
 	drawer := newLaneDrawer(p.frame, t, in.AlertTimes())
 	p.Traffic, p.Axis = t, drawer.timeAxis
+	if _, affected := in.AffectedDomains(); affected > 1 {
+		drawer.origin = func(c api.Canary) string {
+			domain, _ := in.DomainOfService(c.Service)
+			return domain
+		}
+	}
 
 	for _, d := range append([]roster.Direction{""}, api.Directions...) {
 		traffic := t.Directions[string(d)]
@@ -99,6 +105,9 @@ func (p *incidentPage) addLanes(in api.Incident, t api.Traffic) {
 	}
 }
 
+// maxListedMessages is how many test messages of one fate an incident's page lists. The CSV has all.
+const maxListedMessages = 100
+
 func (p *incidentPage) addFates(r api.Report) {
 	for _, count := range wording.CountFates(r.Incident.Mail) {
 		list := fateList{Fate: count.Fate, Count: count.N, Canaries: r.Canaries}
@@ -109,6 +118,7 @@ func (p *incidentPage) addFates(r api.Report) {
 		hasOtherFate := func(c api.Canary) bool { return wording.FateWord(c.Fate) != wording.FateWord(count.Fate) }
 		if count.N > 0 {
 			list.Canaries = slices.DeleteFunc(slices.Clone(list.Canaries), hasOtherFate)
+			list.Canaries = list.Canaries[:min(len(list.Canaries), maxListedMessages)]
 			p.Fates = append(p.Fates, list)
 		}
 	}

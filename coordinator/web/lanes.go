@@ -118,6 +118,9 @@ type laneDrawer struct {
 
 	// zoom returns the link of a slot that has several test messages. If it is nil, the slot leads to its worst.
 	zoom func(slot api.Range) string
+
+	// origin says whose test message a bar shows. It is nil if the lane's label says that.
+	origin func(api.Canary) string
 }
 
 // newLaneDrawer returns a drawer for the directions of some traffic. alerts are those of all directions.
@@ -248,6 +251,9 @@ func (d *laneDrawer) drawBars(t api.DirectionTraffic, region string, now time.Ti
 			drawn.bar, drawn.IsThin = d.centre(b.Sent, width/3), true
 		default:
 			drawn.bar = d.centre(b.Sent, width)
+		}
+		if d.origin != nil {
+			drawn.Title += "; " + d.origin(b.Canary)
 		}
 		bars = append(bars, drawn)
 	}

@@ -2,6 +2,7 @@ package web
 
 import (
 	"cmp"
+	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -16,8 +17,9 @@ import (
 // domainPath draws a domain's mail. Its look is that of its worst direction.
 type domainPath struct {
 	look
-	Domain     string
-	IsOpen     bool // otherwise it takes one line
+	ID         string // the name of its first service
+	Domain     string // or a count of those that share the drawing
+	IsOpen     bool   // otherwise it takes one line
 	Directions []directionPath
 }
 
@@ -64,21 +66,91 @@ func drawCurrentPath(d api.Domain) []domainPath {
 	})
 }
 
-// drawIncidentPaths draws the domains that an incident has affected, with the providers that it names.
+// drawIncidentPaths draws the domains that an incident has affected, with the providers that it names. Domains that
+// have the same path, and the same trouble on it, share one drawing.
 func drawIncidentPaths(all []api.Domain, in api.Incident) []domainPath {
-	affected := slices.DeleteFunc(slices.Clone(all), func(d api.Domain) bool {
-		return !slices.ContainsFunc(d.Services, func(s api.Service) bool { return s.IsAffectedBy(in) })
-	})
+	var affected []api.Domain
+	for _, alike := range partition(all, func(d api.Domain) string { return describeHit(d, in) }) {
+		if describeHit(alike[0], in) != "" {
+			affected = append(affected, mergeDomains(alike))
+		}
+	}
 
 	return drawPaths(affected, func(s api.Service) directionPath {
-		switch {
+		switch tested := in.TestedFor(s.Name); {
 		case !s.IsAffectedBy(in):
 			return drawDirection(s, lookOfBystander(s, in), nil)
-		case len(in.SuspicionsOf(s.Name)) > 0, s.State == api.Down && s.Incident == in.ID:
-			return drawDirection(s, look{"down", "affected"}, suspectsOf(in, s.Name))
+		case len(in.SuspicionsOf(tested)) > 0, s.State == api.Down && s.Incident == in.ID:
+			return drawDirection(s, look{"down", "affected"}, suspectsOf(in, tested))
+		default:
+			return drawDirection(s, look{"slow", "affected"}, suspectsOf(in, tested))
 		}
-		return drawDirection(s, look{"slow", "affected"}, suspectsOf(in, s.Name))
 	})
+}
+
+// partition sorts items into lists by a key. The lists are in the order of their first items.
+func partition[T any, K comparable](items []T, keyOf func(T) K) (lists [][]T) {
+	index := map[K]int{}
+	for _, item := range items {
+		key := keyOf(item)
+		if _, exists := index[key]; !exists {
+			index[key] = len(lists)
+			lists = append(lists, nil)
+		}
+		lists[index[key]] = append(lists[index[key]], item)
+	}
+	return lists
+}
+
+// describeHit returns a text that is equal for the domains that an incident has hit on the same path and in the same
+// way. It is "" for a single route, and for a domain that is not affected.
+func describeHit(d api.Domain, in api.Incident) (key string) {
+	for _, s := range d.Services {
+		if s.Path != nil && s.IsAffectedBy(in) {
+			key += fmt.Sprintln(s.Direction(), s.Path.Companies(), suspectsOf(in, in.TestedFor(s.Name)))
+		}
+	}
+	return key
+}
+
+// mergeDomains returns a domain that stands for several with the same path. Each direction is that of the domain in
+// which it fares worst.
+func mergeDomains(alike []api.Domain) api.Domain {
+	if len(alike) == 1 {
+		return alike[0]
+	}
+
+	merged := api.Domain{Name: wording.NameSome(sortedNames(alike), "domain")}
+	for _, services := range splitDirections(alike) {
+		s := services[0]
+		path := *s.Path
+		path.Providers = slices.Clone(path.Providers)
+		for i, p := range path.Providers {
+			if p.Kind == roster.DNS {
+				path.Providers[i].Name = "each domain"
+			}
+		}
+		s.Path = &path
+		merged.Services = append(merged.Services, s)
+	}
+	return merged
+}
+
+// splitDirections returns the services of some domains by direction, each list with the worst trouble first.
+func splitDirections(domains []api.Domain) [][]api.Service {
+	lists := partition(api.SortByUrgency(domains), api.Service.Direction)
+	slices.SortFunc(lists, func(a, b []api.Service) int {
+		return slices.Index(api.Directions, a[0].Direction()) - slices.Index(api.Directions, b[0].Direction())
+	})
+	return lists
+}
+
+func sortedNames(domains []api.Domain) (names []string) {
+	for _, d := range domains {
+		names = append(names, d.Name)
+	}
+	slices.Sort(names)
+	return names
 }
 
 // lookOfBystander describes a service that has no part in an incident of its domain.
@@ -124,7 +196,7 @@ func drawPaths(all []api.Domain, draw func(api.Service) directionPath) (domains 
 			continue
 		}
 
-		d := domainPath{Domain: domain.Name}
+		d := domainPath{ID: domain.Services[0].Name, Domain: domain.Name}
 		for _, s := range domain.Services {
 			d.Directions = append(d.Directions, draw(s))
 		}

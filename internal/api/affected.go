@@ -1,6 +1,8 @@
 package api
 
 import (
+	"cmp"
+	"maps"
 	"slices"
 	"strings"
 
@@ -22,7 +24,7 @@ func SplitServiceName(service string) (domain string, direction roster.Direction
 // returns its name and no direction.
 func (in Incident) DomainOfService(service string) (domain string, direction roster.Direction) {
 	domain, direction = SplitServiceName(service)
-	switch known := in.DomainNames[service]; known {
+	switch known := cmp.Or(in.DomainNames[service], in.Inferred[service].Domain); known {
 	case "":
 		return domain, direction
 	case service:
@@ -50,4 +52,38 @@ func (in Incident) AffectedDomains() (confirmed []string, affected int) {
 		return confirmed, len(confirmed)
 	}
 	return confirmed, max(len(confirmed), in.DomainCount)
+}
+
+// Inference describes a service for which an incident is inferred.
+type Inference struct {
+	From   string `json:"from"`             // one of the incident's Services, with the same providers and direction
+	Domain string `json:"domain,omitempty"` // only if the service's name does not show it
+}
+
+// Affects reports whether a service is among the incident's Services, or among those for which it is Inferred.
+func (in Incident) Affects(service string) bool {
+	_, isInferred := in.Inferred[service]
+	return isInferred || slices.Contains(in.Services, service)
+}
+
+// AllServices returns the incident's Services, and then, sorted, those for which it is Inferred.
+func (in Incident) AllServices() []string {
+	isOnlyInferred := func(service string) bool { return !slices.Contains(in.Services, service) }
+	return slices.Concat(in.Services, filter(slices.Sorted(maps.Keys(in.Inferred)), isOnlyInferred))
+}
+
+// CountedServices is AllServices without the inferred services that have had no test message.
+func (in Incident) CountedServices() []string {
+	return filter(in.AllServices(), func(service string) bool {
+		_, hasMail := in.MailByService[service]
+		return hasMail || slices.Contains(in.Services, service)
+	})
+}
+
+// TestedFor returns the service from which the incident is inferred for another. For any other, it returns that itself.
+func (in Incident) TestedFor(service string) string {
+	if slices.Contains(in.Services, service) { // it may have been tested since the last count
+		return service
+	}
+	return cmp.Or(in.Inferred[service].From, service)
 }

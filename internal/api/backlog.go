@@ -79,7 +79,7 @@ func (in Incident) backlogOfService(service string) (b Backlog, ok bool) {
 
 // Backlog returns the backlog of all the incident's services.
 func (in Incident) Backlog() (sum Backlog) {
-	for _, service := range in.Services {
+	for _, service := range in.CountedServices() {
 		b, _ := in.backlogOfService(service)
 		sum = sum.Plus(b)
 	}
@@ -88,7 +88,7 @@ func (in Incident) Backlog() (sum Backlog) {
 
 // BacklogOf returns the backlog of one direction in all domains. The direction of single routes is "".
 func (in Incident) BacklogOf(direction roster.Direction) (sum Backlog) {
-	for _, service := range in.Services {
+	for _, service := range in.CountedServices() {
 		if _, d := in.DomainOfService(service); d == direction {
 			b, _ := in.backlogOfService(service)
 			sum = sum.Plus(b)
@@ -112,14 +112,22 @@ func (s Status) RecentBacklogs() []Incident {
 	return filter(s.Incidents, func(in Incident) bool { return in.HasRecentBacklog(s.Now) })
 }
 
-// narrowBacklogs returns the backlogs of one domain's services. Domains take turns, so one of many may have had a
-// single test message during an outage, or none. Unless that has arrived, it shares the backlog of the others.
-func (in Incident) narrowBacklogs(services []string) map[string]Backlog {
+// BacklogsOf returns the backlogs of some services, as their own customers are told of them. Domains take turns, so one
+// of many has only a few test messages during an outage, or none. Those say little about the rest of its mail, so it
+// shares the backlog of the others. Among a few domains, that is so only if it has at most one, which has not arrived.
+func (in Incident) BacklogsOf(services []string) map[string]Backlog {
+	shared := in.findSharedBacklogs()
+	isOver := in.Backlog().IsOver()
+
 	own := map[string]Backlog{}
 	for _, service := range services {
 		_, direction := in.DomainOfService(service)
 		b, wasTested := in.backlogOfService(service)
-		if all := in.BacklogOf(direction); b.Accepted <= 1 && b.Arrived == 0 && !all.IsOver() && !in.Backlog().IsOver() {
+		if all, isShared := shared[direction]; isShared {
+			isWaiting := !isOver && !all.IsOver()
+			b = b.Plus(Backlog{From: all.From, Until: all.Until, IsInferred: isWaiting})
+			b.MayHaveBounced = b.MayHaveBounced || isWaiting && all.MayHaveBounced
+		} else if all := in.BacklogOf(direction); b.Accepted <= 1 && b.Arrived == 0 && !all.IsOver() && !isOver {
 			b.IsInferred = !wasTested || b.Accepted > 0
 			b.From, b.Until = cmp.Or(b.From, all.From), cmp.Or(b.Until, all.Until)
 			b.MayHaveBounced = b.IsInferred && all.MayHaveBounced
@@ -127,4 +135,27 @@ func (in Incident) narrowBacklogs(services []string) map[string]Backlog {
 		own[service] = b
 	}
 	return own
+}
+
+// findSharedBacklogs returns the backlog of each direction in which the incident is inferred. It leaves out the domain
+// that misses most mail, since that may have a fault of its own.
+func (in Incident) findSharedBacklogs() map[roster.Direction]Backlog {
+	shared := map[roster.Direction]Backlog{}
+	for service := range in.Inferred {
+		_, direction := in.DomainOfService(service)
+		shared[direction] = Backlog{}
+	}
+
+	worst := map[roster.Direction]Backlog{}
+	for _, service := range in.CountedServices() {
+		_, direction := in.DomainOfService(service)
+		b, _ := in.backlogOfService(service)
+		if b.Missing() > worst[direction].Missing() {
+			b, worst[direction] = worst[direction], b
+		}
+		if sum, isShared := shared[direction]; isShared {
+			shared[direction] = sum.Plus(b)
+		}
+	}
+	return shared
 }

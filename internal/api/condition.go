@@ -50,6 +50,7 @@ func (in Incident) wasOnlySlow() bool {
 
 // IsUnreadable reports whether a quorum of regions cannot read the mailbox of one of the incident's services now.
 func (in Incident) IsUnreadable(service string) bool {
+	service = in.TestedFor(service)
 	return in.State == IncidentOpen &&
 		slices.ContainsFunc(in.Impacts, func(s Impact) bool { return s.Service == service && s.Unreadable })
 }

@@ -74,7 +74,7 @@ func (in Incident) ForCustomer(paths map[string]*roster.Path) Incident {
 			Uncounted:     in.Uncounted,
 			Final:         in.Final,
 			Settled:       in.Settled,
-			Backlogs:      in.narrowBacklogs(services),
+			Backlogs:      in.BacklogsOf(services),
 		},
 	}
 	if isShared {

@@ -180,10 +180,9 @@ func (s Service) IsFailing() bool { return s.State == Down || s.State == Degrade
 // IsHealthy reports whether a service of a Domain is up, and has no warning.
 func (s Service) IsHealthy() bool { return s.State == Up && len(s.Warnings) == 0 }
 
-// IsAffectedBy reports whether an incident has affected the service. While the incident is open, that includes a
-// service whose trouble is inferred from like domains.
+// IsAffectedBy reports whether an incident has affected the service, even if that is only inferred from other domains.
 func (s Service) IsAffectedBy(in Incident) bool {
-	return s.Incident == in.ID || slices.Contains(in.Services, s.Name)
+	return s.Incident == in.ID || in.Affects(s.Name)
 }
 
 // HasProblem reports whether something is wrong with the node itself. A node may be unheard while it joins, or while

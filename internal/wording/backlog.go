@@ -120,7 +120,7 @@ func isDelivered(b api.Backlog) bool { return b.Missing() == 0 && !b.IsInferred 
 // hadOtherFates reports whether a direction had test messages that its delivered backlog leaves out, because they were
 // not accepted or have an unknown fate.
 func hadOtherFates(in api.Incident, direction roster.Direction) bool {
-	return slices.ContainsFunc(in.Services, func(service string) bool {
+	return slices.ContainsFunc(in.CountedServices(), func(service string) bool {
 		_, d := in.DomainOfService(service)
 		m := in.MailByService[service]
 		return d == direction && m.Failed+m.Awaited+m.Unknown > 0
@@ -149,7 +149,7 @@ func (r reader) describeBacklog(in api.Incident, now time.Time) string {
 		case isDelivered(g.Backlog):
 			sent = "For " + mail + ", " + cmp.Or(progress, "all of our test messages from that time have arrived")
 		case in.Settled || g.Lost > 0:
-			sent += " may never have been delivered" + onlyIf(g.Accepted > 0, ": "+countMissing(g.Backlog))
+			sent += " may never have been delivered" + onlyIf(g.Missing() > 0, ": "+countMissing(g.Backlog))
 		default:
 			sent += " " + mayBeWaiting(g.MayHaveBounced) + onlyIf(progress != "", ": "+progress+" so far")
 		}
@@ -169,7 +169,7 @@ const fewestScheduled = 5
 // of their own mail, so they get that of the scheduled messages, which are spread evenly over the outage.
 func (r reader) describeProgress(b api.Backlog) string {
 	if r.noun != public.noun {
-		return onlyIf(b.Accepted > 0, countArrived(b))
+		return onlyIf(b.Missing() > 0 || b.Accepted > 0 && isDelivered(b), countArrived(b))
 	}
 
 	scheduled := api.Backlog{Accepted: b.Accepted - b.FollowUps, Arrived: b.Arrived - b.FollowUpsArrived}

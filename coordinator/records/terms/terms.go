@@ -89,18 +89,21 @@ func (l Log) indexAt(t time.Time) int {
 // At returns the terms in force at t.
 func (l Log) At(t time.Time) Terms { return l[l.indexAt(t)] }
 
-// RosterOf returns the roster under which an incident opened, with the services that it has hit since.
+// RosterOf returns the roster under which an incident opened, with the services that it has hit since. If it is
+// inferred for whole groups, those are all that were added while it lasted.
 func (l Log) RosterOf(in api.Incident) *roster.Roster {
 	first := l.indexAt(in.Opened)
 	ro := l[first].roster.expand()
-	for _, name := range in.Services {
-		if ro.ServiceIndex(name) >= 0 {
-			continue
+	isMissing := func(service string) bool { return ro.ServiceIndex(service) < 0 }
+	for _, later := range l[first+1:] {
+		mayBeInferred := in.DomainCount > 0 && (in.Closed.IsZero() || later.From.Before(in.Closed))
+		if !mayBeInferred && !slices.ContainsFunc(in.Services, isMissing) {
+			break
 		}
-		for _, later := range l[first+1:] {
-			if s, ok := later.roster.findService(name); ok {
-				ro.Services = append(ro.Services, s)
-				break
+
+		for _, s := range later.roster.services {
+			if name := s.rest.Name; isMissing(name) && (mayBeInferred || slices.Contains(in.Services, name)) {
+				ro.Services = append(ro.Services, s.expand())
 			}
 		}
 	}

@@ -63,6 +63,15 @@ func NewLanes(r api.Range) *Lanes {
 	}
 }
 
+// NewCoarseLanes is NewLanes with half as many bars. It is for the pages of many domains, whose lanes are all full. The
+// link of each bar holds a random ID, which does not compress.
+func NewCoarseLanes(r api.Range) *Lanes {
+	l := NewLanes(r)
+	l.maxBars /= 2
+	l.slot *= 2
+	return l
+}
+
 // Add takes a canary, or the record of a time in which a mailbox was not read. Add those of each service oldest first.
 func (l *Lanes) Add(s Service, c downtime.Canary) {
 	l.addGap(sender{s.Name, c.Region}, c)

@@ -62,7 +62,7 @@ func (s *scope) findBlockages() {
 // hasUnconfirmedPart reports whether a group has only a few domains, and one of them has had a single failure. One slow
 // message must not make a domain part of another's outage.
 func (s *scope) hasUnconfirmedPart(b *blockage) bool {
-	if len(s.services) >= maxTried {
+	if len(s.services) >= MaxTried {
 		return false
 	}
 

@@ -50,8 +50,8 @@ func (s *scope) slowOf(c *sample) time.Duration {
 	return s.roster.Services[c.Service].SlowOf(c.Variant, *s.timing)
 }
 
-// maxTried is the number of domains or mailboxes in which mail must fail before all the others are assumed to fail too.
-const maxTried = 5
+// MaxTried is the number of domains or mailboxes in which mail must fail before all the others are assumed to fail too.
+const MaxTried = 5
 
 // heard returns the regions that send the scope's canaries, and are in contact with this node.
 func (s *scope) heard() (regions Set) {
@@ -85,23 +85,23 @@ func newEvidence(failures []*sample) evidence {
 		e.firstByMode[mode] = cmp.Or(e.firstByMode[mode], c.at)
 		e.routes |= 1 << c.Route
 		e.mailboxes |= 1 << c.Mailbox
-		if len(e.tried) < maxTried && !slices.Contains(e.tried, c.Service) {
+		if len(e.tried) < MaxTried && !slices.Contains(e.tried, c.Service) {
 			e.tried = append(e.tried, c.Service)
 		}
 	}
 	return e
 }
 
-// countParts returns in how many of the scope's domains or mailboxes the failures lie, up to maxTried.
+// countParts returns in how many of the scope's domains or mailboxes the failures lie, up to MaxTried.
 func (s *scope) countParts(e evidence) int {
 	if len(s.services) > 1 {
 		return len(e.tried)
 	}
-	return min(e.mailboxes.Len(), maxTried)
+	return min(e.mailboxes.Len(), MaxTried)
 }
 
 // coversParts reports whether the failures are in enough domains or mailboxes to be about the whole scope.
-func (s *scope) coversParts(e evidence) bool { return s.countParts(e) >= min(len(s.parts), maxTried) }
+func (s *scope) coversParts(e evidence) bool { return s.countParts(e) >= min(len(s.parts), MaxTried) }
 
 // lacksQuorum reports whether a failure may be a region's own trouble, because fewer than a quorum have failed at the
 // same step. It then says nothing about that server, and counts as mail that has not arrived.
@@ -198,7 +198,7 @@ func (s *scope) findAllShares(up above, doubts *[]Doubt) {
 	}
 
 	for _, sh := range s.shares {
-		isExplaining := s.parts != nil && isShared(sh) && (sh.isFound || !sh.isWhole || len(s.parts) > maxTried)
+		isExplaining := s.parts != nil && isShared(sh) && (sh.isFound || !sh.isWhole || len(s.parts) > MaxTried)
 		for _, c := range sh.evidence.failures {
 			c.isExplained = c.isExplained || isExplaining
 		}
