@@ -37,10 +37,9 @@ type overviewCaches struct {
 	allDays cache[map[string][]api.Day]
 	figures cache[map[string]api.ServiceFigures] // for the metrics
 
-	traffic  cacheSet[api.Traffic]             // by services and time, or by incident
-	newest   cacheSet[map[string][]api.Canary] // by their number
+	traffic  cacheSet[api.Traffic] // by services and time, or by incident
 	messages cacheSet[foundMessage]
-	turn     chan struct{} // capacity 1: full while one of these three is being read
+	turn     chan struct{} // capacity 1: full while one of these two is being read
 }
 
 // expireFigures has the uptimes measured again for the next viewer.

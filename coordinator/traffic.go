@@ -17,7 +17,22 @@ import (
 // Traffic returns the test messages and figures of one domain's services in a time of some length, which ends at until,
 // or now if that is zero. It returns false if the history has not answered yet.
 func (c *Coordinator) Traffic(services []string, length time.Duration, until time.Time) (api.Traffic, bool) {
-	shared := c.overview.traffic.find(fmt.Sprint(services, length, until.Unix()), cachedTraffic)
+	read := func(r api.Range) (api.Traffic, error) { return c.records.ReadTraffic(services, r) }
+	return c.shareTraffic(fmt.Sprint(services), length, until, read)
+}
+
+// GroupTraffic is Traffic for the overview. It returns one lane for each list of services, under the list's key.
+func (c *Coordinator) GroupTraffic(
+	lanes map[string][]string, length time.Duration, until time.Time,
+) (api.Traffic, bool) {
+	read := func(r api.Range) (api.Traffic, error) { return c.records.ReadGroupTraffic(lanes, r) }
+	return c.shareTraffic(fmt.Sprint(lanes), length, until, read)
+}
+
+func (c *Coordinator) shareTraffic(
+	key string, length time.Duration, until time.Time, read func(api.Range) (api.Traffic, error),
+) (api.Traffic, bool) {
+	shared := c.overview.traffic.find(fmt.Sprint(key, length, until.Unix()), cachedTraffic)
 
 	// A reading lasts until the bars would have moved by about a pixel.
 	upkeep := c.node.Timing.Upkeep
@@ -27,7 +42,7 @@ func (c *Coordinator) Traffic(services []string, length time.Duration, until tim
 		if end.IsZero() {
 			end = time.Now()
 		}
-		return c.records.ReadTraffic(services, api.Range{From: end.Add(-length), To: end})
+		return read(api.Range{From: end.Add(-length), To: end})
 	}))
 }
 
@@ -35,13 +50,6 @@ func (c *Coordinator) Traffic(services []string, length time.Duration, until tim
 func (c *Coordinator) IncidentTraffic(in api.Incident) (api.Traffic, bool) {
 	read := readInTurn(c, func() (api.Traffic, error) { return c.records.ReadIncidentTraffic(in) })
 	return c.overview.traffic.find(in.ID, cachedTraffic).get(c.maxAgeOfMail(in), read)
-}
-
-// NewestMail returns the newest n test messages of each domain, oldest first, by api.Service.Domain. It returns false
-// if the history has not answered yet.
-func (c *Coordinator) NewestMail(n int) (map[string][]api.Canary, bool) {
-	read := readInTurn(c, func() (map[string][]api.Canary, error) { return c.records.ReadNewest(n) })
-	return c.overview.newest.find(fmt.Sprint(n), cachedViews).get(c.node.Timing.Upkeep/4, read)
 }
 
 // Message returns a test message, as records.Records.ReadMessage does. It returns api.ErrUnavailable if the history has

@@ -67,12 +67,8 @@ func TestTheFiguresOfThePageAreThoseOfTheSLAReport(t *testing.T) {
 func TestAMessageIsFoundByItsServiceTimeAndID(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, _ := fillDays(t)
-		newest, _ := c.NewestMail(12)
-		if len(newest["mail"]) != 12 {
-			t.Fatalf("NewestMail(12) = %+v, want twelve messages of the route", newest)
-		}
-
-		last := newest["mail"][11]
+		bars := readTraffic(t, c, 2*time.Hour, time.Time{}).Directions["mail"].Lanes["eu"].Bars
+		last := bars[len(bars)-1]
 		m, err := c.Message(last.Service, last.Sent, last.ID)
 		if err != nil {
 			t.Fatal(err)
@@ -135,10 +131,10 @@ func TestViewersReadTheHistoryOneAtATime(t *testing.T) {
 
 		asked := time.Now()
 		_, hasTraffic := c.Traffic([]string{"mail"}, day, began.Add(day))
-		_, hasNewest := c.NewestMail(12)
+		_, hasGroups := c.GroupTraffic(map[string][]string{"all": {"mail"}}, day, began.Add(day))
 		_, err := c.Message("mail", began, probes.ID{})
-		if hasTraffic || hasNewest || !errors.Is(err, api.ErrUnavailable) {
-			t.Errorf("beside a reading that hangs: got %v, %v and %v, want no answers", hasTraffic, hasNewest, err)
+		if hasTraffic || hasGroups || !errors.Is(err, api.ErrUnavailable) {
+			t.Errorf("beside a reading that hangs: got %v, %v and %v, want no answers", hasTraffic, hasGroups, err)
 		}
 		wantEqual(t, "time that three viewers wait", time.Since(asked), 3*time.Second)
 

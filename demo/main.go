@@ -8,9 +8,11 @@ import (
 	"os"
 	"os/signal"
 	"syscall"
+
+	"mailquorum/tests/cluster"
 )
 
-const usage = `Usage: go run ./demo [-once] [-listen HOST:PORT]
+const usage = `Usage: go run ./demo [-once] [-domains N] [-listen HOST:PORT]
 
 Runs three regions, a mail provider, its gateway, a relay and a simulated PagerDuty in this
 process, and describes what happens. First a region's network fails, and no alert is sent.
@@ -24,6 +26,7 @@ keeps running, and you can cause further faults.
 func main() {
 	var opt options
 	flag.BoolVar(&opt.once, "once", false, "end with the story, after half a minute, and fail if a step went wrong")
+	flag.IntVar(&opt.domains, "domains", 1, "with `N` from 2 to 500, show a service provider in its gateway's outage")
 	flag.StringVar(&opt.listen, "listen", "127.0.0.1:0", "`HOST:PORT` of the status page; port 0: any free one")
 	flag.Usage = func() {
 		fmt.Fprint(os.Stderr, usage, "\n")
@@ -32,6 +35,10 @@ func main() {
 	flag.Parse()
 	if flag.NArg() > 0 {
 		flag.Usage()
+		os.Exit(2)
+	}
+	if opt.domains < 1 || opt.domains > cluster.MaxCustomers {
+		fmt.Fprintf(os.Stderr, "demo: -domains %d: give a number from 1 to %d\n", opt.domains, cluster.MaxCustomers)
 		os.Exit(2)
 	}
 

@@ -22,8 +22,9 @@ import (
 
 // options are the demo's flags.
 type options struct {
-	once   bool   // exit after the story
-	listen string // host:port of the status page
+	once    bool   // exit after the story
+	domains int    // with more than one, the story is that of a service provider
+	listen  string // host:port of the status page
 }
 
 // runStory plays the story, and fails if an event is not as expected. With once it then returns.
@@ -42,7 +43,7 @@ func (c clock) runStory(ctx context.Context, opt options) (err error) {
 	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
 
 	var s *story
-	c.run(func() { s, err = newStory(os.Stdout, dir) })
+	c.run(func() { s, err = newStory(os.Stdout, dir, opt.domains) })
 	if err != nil {
 		return err
 	}

@@ -29,8 +29,9 @@ const lineWidth = 100
 
 // story plays a fault that wakes nobody, and an outage that does. It needs virtual time.
 type story struct {
-	w   *cluster.World
-	out io.Writer
+	w       *cluster.World
+	out     io.Writer
+	domains int
 
 	pageHost atomic.Pointer[cluster.Host] // that of pageRegion, once all regions have joined
 
@@ -40,13 +41,17 @@ type story struct {
 }
 
 // newStory sets the virtual clock to storyStart, and makes the story's world in dir. The caller closes that.
-func newStory(out io.Writer, dir string) (s *story, err error) {
+func newStory(out io.Writer, dir string, domains int) (s *story, err error) {
 	time.Sleep(time.Until(storyStart))
 
-	s = &story{out: out}
+	s = &story{out: out, domains: domains}
+	file := cluster.ReadmeFile
+	if domains > 1 {
+		file = strings.ReplaceAll(cluster.CustomersFile(domains), "gateway: acme", "gateway: mimecast")
+	}
 	s.w, err = cluster.NewWorld(cluster.Options{
 		Dir:     dir,
-		File:    cluster.ReadmeFile,
+		File:    file,
 		Transit: time.Second,
 		Version: "demo",
 		Observe: s.addTransition,
@@ -57,7 +62,11 @@ func newStory(out io.Writer, dir string) (s *story, err error) {
 
 // play starts the hosts and tells the story. It stops at the first event that is not as expected.
 func (s *story) play(ctx context.Context) error {
-	for _, chapter := range []func(context.Context) error{s.playSetup, s.playIsolation, s.playOutage, s.playRecovery} {
+	chapters := []func(context.Context) error{s.playSetup, s.playIsolation, s.playOutage, s.playRecovery}
+	if s.domains > 1 {
+		chapters = []func(context.Context) error{s.playTurns, s.playSharedOutage}
+	}
+	for _, chapter := range chapters {
 		if err := chapter(ctx); err != nil {
 			return err
 		}
@@ -69,16 +78,23 @@ func (s *story) play(ctx context.Context) error {
 	return nil
 }
 
+func (s *story) startHosts(ctx context.Context) error {
+	if err := s.w.StartCluster(ctx); err != nil {
+		return fmt.Errorf("starting the regions: %w", err)
+	}
+	s.pageHost.Store(s.w.Hosts[pageRegion])
+	return nil
+}
+
 func (s *story) playSetup(ctx context.Context) error {
 	s.printHeading("One file describes the monitor")
 	for line := range strings.Lines(cluster.ReadmeFile) {
 		fmt.Fprint(s.out, "  ", line)
 	}
 
-	if err := s.w.StartCluster(ctx); err != nil {
-		return fmt.Errorf("starting the regions: %w", err)
+	if err := s.startHosts(ctx); err != nil {
+		return err
 	}
-	s.pageHost.Store(s.w.Hosts[pageRegion])
 
 	isUp := func() bool { return s.w.IsShownByAll(cluster.IsUpEverywhere) }
 	if err := cluster.Await(ctx, "mail arrives in all regions", isUp); err != nil {
@@ -115,7 +131,7 @@ func (s *story) playIsolation(ctx context.Context) error {
 	return nil
 }
 
-func (s *story) playOutage(ctx context.Context) error {
+func (s *story) holdUntilAlert(ctx context.Context) error {
 	s.printHeading("The gateway holds mail")
 	s.w.Gateway.Set(mailsim.Hold)
 	s.say("The gateway still accepts every message with 250, but delivers none.")
@@ -125,6 +141,13 @@ func (s *story) playOutage(ctx context.Context) error {
 	}
 	s.say("The regions agree, and PagerDuty gets one alert:")
 	s.quote(s.w.Pager.Incidents()[0].Summary)
+	return nil
+}
+
+func (s *story) playOutage(ctx context.Context) error {
+	if err := s.holdUntilAlert(ctx); err != nil {
+		return err
+	}
 
 	bothAreDown := func() bool {
 		return s.w.IsShownByAll(cluster.IsDown, cluster.Inbound, cluster.Outbound) &&
@@ -175,6 +198,24 @@ func (s *story) playRecovery(ctx context.Context) error {
 	s.say("The incident now says what the Received headers suggest:")
 	s.quote(wording.Responsibility(s.outage())[0])
 	return nil
+}
+
+func (s *story) playTurns(ctx context.Context) error {
+	s.printHeading(fmt.Sprintf("A service provider has %d domains behind one gateway", s.domains))
+	if err := s.startHosts(ctx); err != nil {
+		return err
+	}
+	s.say("The domains take turns at being tested. The status page draws their test messages together.")
+	return pause(ctx, 10*time.Minute)
+}
+
+// playSharedOutage leaves the gateway holding mail, so that the user can look at the outage.
+func (s *story) playSharedOutage(ctx context.Context) error {
+	if err := s.holdUntilAlert(ctx); err != nil {
+		return err
+	}
+	s.say("The status page sets the domains whose own test messages fail apart from any for which that is inferred.")
+	return s.expectAlerts(1)
 }
 
 // pause lets a time pass that is under 15 minutes. It fails if ctx ends.

@@ -40,7 +40,7 @@ func TestStory(t *testing.T) {
 	dir := t.TempDir()
 	synctest.Test(t, func(t *testing.T) {
 		var out strings.Builder
-		s, err := newStory(&out, dir)
+		s, err := newStory(&out, dir, 1)
 		b := &bubble{T: t, World: s.w}
 		b.must(err)
 		defer func() {
@@ -64,6 +64,27 @@ func TestStory(t *testing.T) {
 
 		time.Sleep(time.Hour) // until most of the recent mail is healthy again
 		b.checkLegs()
+	})
+}
+
+func TestStoryOfManyDomains(t *testing.T) {
+	if testing.Short() {
+		t.Skip("make cluster runs it")
+	}
+	testnet.ReadyDNS()
+	t.Parallel()
+	dir := t.TempDir()
+	synctest.Test(t, func(t *testing.T) {
+		var out strings.Builder
+		s, err := newStory(&out, dir, 12)
+		b := &bubble{T: t, World: s.w}
+		b.must(err)
+
+		if err := s.play(t.Context()); err != nil || !strings.Contains(out.String(), "all 12 domains behind Mimecast") {
+			t.Errorf("the story has the error %v, and want an alert about all domains in it:\n%s", err, &out)
+		}
+		b.must(b.Close())
+		time.Sleep(2 * time.Minute) // the last timers run out
 	})
 }
 

@@ -3,7 +3,6 @@ package records
 import (
 	"cmp"
 	"fmt"
-	"slices"
 	"time"
 
 	"mailquorum/coordinator/records/downtime"
@@ -27,23 +26,12 @@ const (
 // ReadTraffic returns the test messages and the figures of some services of the present configuration. If the monitor
 // began to test them within the range, the result begins then.
 func (rs *Records) ReadTraffic(services []string, r api.Range) (api.Traffic, error) {
-	first := r.To
-	for _, name := range services {
-		began, err := rs.History.ReadFirstSent(name)
-		if err != nil {
-			return api.Traffic{}, err
-		}
-		first = instant.Min(first, cmp.Or(began, first))
-	}
-
-	t := api.Traffic{Range: r, IsEarliest: !first.Before(r.From), Directions: map[string]api.DirectionTraffic{}}
-	if isOverBeforeFirst := first.Equal(r.To) && time.Since(r.To) > minDrawn; t.IsEarliest && !isOverBeforeFirst {
-		lead := r.To.Sub(first) / 100 // leaves room for the first bar
-		t.From = instant.Max(r.From, instant.Min(first.Add(-lead), r.To.Add(-minDrawn)))
+	t, err := rs.newTraffic(services, r)
+	if err != nil {
+		return api.Traffic{}, err
 	}
 
 	meter := rs.NewMeter(time.Now())
-	t.IsPruned = t.From.Before(meter.Now.Add(-max(rs.Keep, history.ResolvedAfter))) && first.Before(r.To)
 	incidents, err := rs.IncidentsBetween(t.From.Add(-downtime.Lead), t.To.Add(downtime.Lead))
 	if err != nil {
 		return api.Traffic{}, err
@@ -69,6 +57,43 @@ func (rs *Records) ReadTraffic(services []string, r api.Range) (api.Traffic, err
 			return api.Traffic{}, err
 		}
 	}
+
+	groups := groupReader{rs, meter, t.Range, incidents, meter.Terms.Between(t.From, t.To).FindMoves()}
+	for _, name := range services {
+		if groups.needsPeers(name, t.Directions[name]) {
+			if t.Groups[name], err = groups.read(meter.Terms.At(t.To).ListPeers(name)); err != nil {
+				return api.Traffic{}, err
+			}
+		}
+	}
+	return t, nil
+}
+
+// newTraffic returns the traffic of some services without their messages. If the monitor began to test them within the
+// range, it begins then.
+func (rs *Records) newTraffic(services []string, r api.Range) (api.Traffic, error) {
+	first := r.To
+	for _, name := range services {
+		began, err := rs.History.ReadFirstSent(name)
+		if err != nil {
+			return api.Traffic{}, err
+		}
+		if first = instant.Min(first, cmp.Or(began, first)); first.Before(r.From) {
+			break
+		}
+	}
+
+	t := api.Traffic{
+		Range:      r,
+		IsEarliest: !first.Before(r.From),
+		Directions: map[string]api.DirectionTraffic{},
+		Groups:     map[string]api.GroupTraffic{},
+	}
+	if isOverBeforeFirst := first.Equal(r.To) && time.Since(r.To) > minDrawn; t.IsEarliest && !isOverBeforeFirst {
+		lead := r.To.Sub(first) / 100 // leaves room for the first bar
+		t.From = instant.Max(r.From, instant.Min(first.Add(-lead), r.To.Add(-minDrawn)))
+	}
+	t.IsPruned = time.Since(t.From) > max(rs.Keep, history.ResolvedAfter) && first.Before(r.To)
 	return t, nil
 }
 
@@ -179,28 +204,6 @@ func (rs *Records) ReadIncidentTraffic(in api.Incident) (api.Traffic, error) {
 		t.Directions[string(direction)] = lanes.Draw()
 	}
 	return t, nil
-}
-
-// ReadNewest returns the newest n test messages of each domain, oldest first, by api.Service.Domain. It calls none of
-// them lost, because it does not read the week that followed each.
-func (rs *Records) ReadNewest(n int) (map[string][]api.Canary, error) {
-	now := time.Now()
-	incidents := rs.Incidents()
-	newest := map[string][]api.Canary{}
-
-	for _, service := range rs.Node.Roster.Services {
-		s := traffic.Service{Name: service.Name, Incidents: incidentsOf(service.Name, incidents)}
-		domain := api.Service{Name: service.Name, Path: service.Path}.Domain()
-		list := newest[domain]
-		err := rs.History.ReadNewest(s.Name, now, n, func(c downtime.Canary) { list = append(list, s.Describe(c)) })
-		if err != nil {
-			return nil, err
-		}
-
-		slices.SortStableFunc(list, func(a, b api.Canary) int { return a.Sent.Compare(b.Sent) })
-		newest[domain] = list[max(0, len(list)-n):]
-	}
-	return newest, nil
 }
 
 // ReadMessage returns the test message of a service that has an ID, and was sent within the second in which sent lies.

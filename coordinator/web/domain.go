@@ -11,6 +11,7 @@ import (
 	"mailquorum/internal/decision/verdict"
 	"mailquorum/internal/duration"
 	"mailquorum/internal/instant"
+	"mailquorum/internal/roster"
 	"mailquorum/internal/wording"
 )
 
@@ -20,15 +21,42 @@ type domainPart struct {
 	Warnings string // unless the top of the page has them
 	Paths    []domainPath
 
+	lanesCard
+	Directions []direction // the failing ones first
+	Chart      *latencyChart
+}
+
+// lanesCard is what the overview and a domain's page have around their lanes.
+type lanesCard struct {
 	View       viewedTime
 	Traffic    api.Traffic
 	IsRead     bool // the history has answered; otherwise the lanes are empty
 	Axis       timeAxis
-	Directions []direction // the failing ones first
-	Events     []event     // oldest first
-	MoreEvents int         // how many are left out
+	Events     []event // oldest first
+	MoreEvents int     // how many are left out
 	Legend     legend
-	Chart      *latencyChart
+}
+
+// setTraffic takes the history's answer about the card's View.
+func (p *lanesCard) setTraffic(t api.Traffic, isRead bool) {
+	p.Traffic, p.IsRead = t, isRead
+	if !isRead {
+		end := cmp.Or(p.View.until(), p.View.Now)
+		p.Traffic = api.Traffic{Range: api.Range{From: end.Add(-p.View.Length), To: end}}
+	}
+}
+
+// newDrawer returns the drawer of the card's lanes, and sets Axis.
+func (p *lanesCard) newDrawer(f frame, incidents []api.Incident) *laneDrawer {
+	drawer := newLaneDrawer(f, p.Traffic, listAlerts(incidents))
+	if p.Traffic.Length() > periods[0].Length {
+		drawer.zoom = func(slot api.Range) string {
+			shorter := shortestPeriod(min(slot.Length(), roster.Day)) // one day of the year has 25 hours
+			return p.View.with(shorter, slot.From.Add(slot.Length()/2)).Link()
+		}
+	}
+	p.Axis = drawer.timeAxis
+	return drawer
 }
 
 // direction is one service on its domain's page.
@@ -38,7 +66,8 @@ type direction struct {
 	Title     string
 	Figures   []figure
 	Chart     lanesChart
-	Agreement string // how many regions see its trouble; "" if it has none
+	Peers     *groupLane // the other domains with the same providers; nil if its own messages show its state
+	Agreement string     // how many regions see its trouble; "" if it has none
 }
 
 // figure is a number with its label. Note and Tone may be empty.
@@ -73,22 +102,11 @@ const maxEvents = 8
 func (s *server) describeDomain(f frame, st api.Status, d api.Domain, view viewedTime) *domainPart {
 	view.Domain = d.Name
 	view = view.with(cmp.Or(view.period, defaultPeriod(d)), view.At)
-	part := &domainPart{Name: d.Name, Paths: drawCurrentPath(d), View: view}
-
-	part.Traffic, part.IsRead = s.source.Traffic(serviceNames(d.Services), view.Length, view.until())
-	if !part.IsRead {
-		end := cmp.Or(view.until(), f.Now)
-		part.Traffic = api.Traffic{Range: api.Range{From: end.Add(-view.Length), To: end}}
-	}
+	part := &domainPart{Name: d.Name, Paths: drawCurrentPath(d), lanesCard: lanesCard{View: view}}
+	part.setTraffic(s.source.Traffic(serviceNames(d.Services), view.Length, view.until()))
 
 	incidents := s.listIncidentsIn(st, d, part.Traffic.Range)
-	drawer := newLaneDrawer(f, part.Traffic, listAlerts(incidents))
-	if part.Traffic.Length() > periods[0].Length {
-		drawer.zoom = func(slot api.Range) string {
-			return view.with(shortestPeriod(slot.Length()), slot.From.Add(slot.Length()/2)).Link()
-		}
-	}
-	part.Axis = drawer.timeAxis
+	drawer := part.newDrawer(f, incidents)
 
 	rank := map[bool]int{true: -1}
 	failingFirst := func(a, b api.Service) int { return rank[a.IsFailing()] - rank[b.IsFailing()] }
@@ -165,6 +183,12 @@ func (p *domainPart) addDirection(drawer *laneDrawer, v api.Service, incidents [
 		d.Chart.Lanes[i].Sight = &regionSight{Region: g, look: sight, Condition: condition}
 	}
 	p.Legend.add(d.Chart, t.Slot)
+
+	if peers := p.Traffic.Groups[v.Name]; peers.Domains > 0 {
+		drawn := p.drawGroupLane(*drawer, wording.Count(peers.Domains, "other domain"), v, peers, nil, nil)
+		d.Peers = &drawn
+		p.Legend.Has["peers"] = true
+	}
 	p.Directions = append(p.Directions, d)
 }
 
@@ -229,7 +253,7 @@ func describeAgreement(v api.Service) string {
 
 // addEvents lists the incidents, which must be sorted as Source.Incidents has them, and then the newest episodes, as
 // far as there is room.
-func (p *domainPart) addEvents(incidents []api.Incident, episodes []episode) {
+func (p *lanesCard) addEvents(incidents []api.Incident, episodes []episode) {
 	var events []event
 	for _, in := range incidents {
 		events = append(events, describeIncidentEvent(in, p.View.Now))
@@ -295,7 +319,7 @@ func describeIncidentEvent(in api.Incident, now time.Time) event {
 
 // legend says what the lanes of a page have, so that it explains nothing else.
 type legend struct {
-	Has  map[string]bool // the shapes of the bars, "alert", and "band-" with the classes of the bands
+	Has  map[string]bool // the shapes of the bars, "alert", "peers", "states", and "band-" with the classes of the bands
 	Slot time.Duration   // for which the bars of some direction stand; 0: each is one test message
 }
 

@@ -16,7 +16,7 @@ import (
 	"mailquorum/internal/wording"
 )
 
-// This file draws test messages as bars, in a lane for each region. The pages of a domain and of an incident use it.
+// This file draws test messages as bars, in a lane for each region. The lanes of a group of domains use it too.
 
 // lanesChart is the lanes of one direction of mail.
 type lanesChart struct {
@@ -309,29 +309,6 @@ func markTabStops(bars []messageBar) {
 		beginsTrouble := b.isTrouble() && (i == 0 || bars[i-1].Shape != b.Shape)
 		bars[i].IsTabStop = beginsTrouble || i == len(bars)-1
 	}
-}
-
-// drawStrip returns the bars of a domain's newest test messages, side by side. The newest takes the last of n places.
-func drawStrip(d api.Domain, newest []api.Canary, n int, now time.Time) (bars []messageBar) {
-	names := map[string]string{}
-	for _, s := range d.Services {
-		names[s.Name] = nameLine(s)
-	}
-
-	for i, c := range newest {
-		b := newMessageBar(c, "", now)
-		b.Title = names[c.Service] + " at " + b.Title
-
-		width := 75.0
-		if c.IsFollowUp {
-			width /= 2
-		}
-		place := float64(n - len(newest) + i)
-		b.bar = bar{percent(100*place+50-width/2, float64(100*n)), percent(width, float64(100*n))}
-		bars = append(bars, b)
-	}
-	markTabStops(bars)
-	return bars
 }
 
 // episode is a time in which some regions had gaps for one reason, in any direction.

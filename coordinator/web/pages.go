@@ -49,6 +49,7 @@ type answer struct {
 
 	// The rest is set for an incident.
 	Incident  *api.Incident
+	IsBrief   bool // its facts and advice are folded away, which leaves the first screen to the domains
 	Now       time.Time
 	Root      string
 	IsAtPager bool      // some pager has accepted its alert, and has not reported an acknowledgement
@@ -199,12 +200,12 @@ func (s *server) answerIncident(f frame, st api.Status, in api.Incident) answer 
 	switch {
 	case v.State == api.Recovering:
 		a.Where = ""
-		a.Headline = "Mail is working again for " + a.Affected
+		a.Headline = "Mail is working again for " + wording.NameAffected(domains, in)
 		waits := cmp.Or(v.Waits, "waiting for the regions to confirm the recovery")
 		a.Detail = "The incident closes by itself. It is " + waits + "."
 	case v.State == api.NotConfirmed:
 		a.Where = ""
-		a.Headline = "It is unknown whether mail works again for " + a.Affected
+		a.Headline = "It is unknown whether mail works again for " + wording.NameAffected(domains, in)
 		a.Detail = "What the regions see of " + wording.EmailOfDomain(v.Domain(), v.Direction()) +
 			": " + wording.CountRegions(v) + "."
 		return a

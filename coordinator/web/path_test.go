@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"net/http/httptest"
-	"slices"
 	"testing"
 	"time"
 
@@ -117,7 +116,7 @@ func busyDomains(domains int, isDown bool) fullDays {
 	f := domainOutage(domains)
 	now := f.status.Now
 	in := &f.status.Incidents[0]
-	f.traffic, f.newest = map[string]api.DirectionTraffic{}, map[string][]api.Canary{}
+	f.traffic = map[string]api.DirectionTraffic{}
 	random := rand.New(rand.NewPCG(1, 1))
 	latency := func() time.Duration { return time.Second + time.Duration(random.Int64N(4e9)) }
 
@@ -145,9 +144,7 @@ func busyDomains(domains int, isDown bool) fullDays {
 
 		for _, b := range f.traffic[s.Name].Lanes["eu"].Bars {
 			s.Samples = append(s.Samples, api.Sample{At: b.Sent, Latency: b.Latency})
-			f.newest[s.Domain()] = append(f.newest[s.Domain()], b.Canary)
 		}
-		slices.SortFunc(f.newest[s.Domain()], func(a, b api.Canary) int { return a.Sent.Compare(b.Sent) })
 	}
 
 	past := *in
@@ -163,7 +160,7 @@ func busyDomains(domains int, isDown bool) fullDays {
 func TestPagesOfAHundredDomainsAreSmall(t *testing.T) {
 	for _, isDown := range []bool{false, true} {
 		h := Handler(busyDomains(100, isDown), Options{})
-		for path, limit := range map[string]int{"/": 60_000, "/?domain=d7.test": 60_000, "/?period=90d": 30_000, "/public/": 30_000} {
+		for path, limit := range map[string]int{"/": 60_000, "/?domain=d7.test": 60_000, "/?view=table": 30_000, "/public/": 30_000} {
 			t.Run(fmt.Sprintf("all down %v at %s", isDown, path), func(t *testing.T) {
 				r := httptest.NewRequest("GET", path, nil)
 				r.Header.Set("Accept-Encoding", "gzip, deflate, br, zstd")

@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"net/url"
 	"slices"
+	"strings"
 	"time"
 
 	"mailquorum/internal/api"
@@ -50,10 +51,11 @@ func defaultPeriod(d api.Domain) period {
 	return shortestPeriod(longestTurn)
 }
 
-// viewedTime is the time that a domain's page shows. Its URL has all of it: ?domain=NAME&period=1d&at=2026-12-14T14:10.
+// viewedTime is the time that a status page shows. Its URL has all of it: ?domain=NAME&period=1d&at=2026-12-14T14:10.
 type viewedTime struct {
 	period
-	Domain string
+	Domain string    // "" in the overview
+	Find   string    // what the reader of the overview is looking for
 	At     time.Time // the middle of the period; zero if that ends now
 	Now    time.Time // in the monitor's time zone
 	root   string    // as in frame
@@ -65,7 +67,7 @@ const inputLayout = "2006-01-02T15:04"
 // parseViewedTime reads the period and the time of a request. The period is zero if the request has none. The error
 // wraps api.ErrInvalid.
 func parseViewedTime(r *http.Request, now time.Time) (viewedTime, error) {
-	v := viewedTime{Now: now, root: rootOf(r)}
+	v := viewedTime{Now: now, Find: strings.TrimSpace(r.FormValue("find")), root: rootOf(r)}
 	if key := r.FormValue("period"); key != "" {
 		i := slices.IndexFunc(periods, func(p period) bool { return p.Key == key })
 		if i < 0 {
@@ -114,7 +116,13 @@ func (v viewedTime) until() time.Time {
 
 // Link returns the view's relative URL.
 func (v viewedTime) Link() string {
-	link := v.root + "?domain=" + url.QueryEscape(v.Domain) + "&period=" + v.Key
+	link := v.root + "?"
+	if v.Domain != "" {
+		link += "domain=" + url.QueryEscape(v.Domain) + "&"
+	} else if v.Find != "" {
+		link += "find=" + url.QueryEscape(v.Find) + "&"
+	}
+	link += "period=" + v.Key
 	if v.IsLive() {
 		return link + "#lanes"
 	}

@@ -16,11 +16,10 @@ type statusPage struct {
 	Status        api.Status
 	Answers       []answer
 	Announcements []string
-	Pauses        []string    // the silences and maintenance
-	Table         table       // if the page has several domains
-	Counts        string      // of those domains, by state
-	Domain        *domainPart // if the page has only one domain
-	Reporting     []string    // the nodes with a fresh report
+	Pauses        []string      // the silences and maintenance
+	Overview      *overviewPart // if the page has several domains
+	Domain        *domainPart   // if the page has only one domain
+	Reporting     []string      // the nodes with a fresh report
 
 	MonitorProblem string
 }
@@ -32,11 +31,7 @@ func (p statusPage) IsAtTop(id string) bool {
 
 // table has a row for each domain, or in the public view of one domain for each direction of its mail. It leaves out a
 // column that would be empty.
-type table struct {
-	Rows      []row
-	HasStrips bool // the rows show the newest test messages, and not the days
-	Legend    legend
-}
+type table struct{ Rows []row }
 
 // HasUptime reports whether some row has an uptime.
 func (t table) HasUptime() bool {
@@ -62,7 +57,6 @@ type row struct {
 	Name, Link string
 	Detail     string
 	Days       daysChart
-	Strip      []messageBar
 
 	Usual time.Duration
 	Last  time.Duration // the latency of the last message, while mail is slow or Usual is not known yet
@@ -141,37 +135,24 @@ func (s *server) showStatus(w http.ResponseWriter, r *http.Request) error {
 			p.Domain.Warnings = warnings
 		}
 	} else {
-		p.Counts = wording.CountDomains(domains)
-		p.Table = s.listDomains(st, domains, view.period != periods[len(periods)-1])
+		p.Overview = s.describeOverview(p.frame, st, domains, view, r.FormValue("view") == "table")
+		for i := range p.Answers {
+			p.Answers[i].IsBrief = true
+		}
 	}
 	return renderTemplate(w, http.StatusOK, "status.tmpl", p)
 }
 
-// The overview draws at most maxOverviewBars test messages, unless each domain would get fewer than minStrip. The link
-// of each holds a random ID, which does not compress.
-const (
-	maxOverviewBars    = 1200
-	minStrip, maxStrip = 12, 48
-)
-
-// listDomains returns the table of the overview, with each domain's newest test messages or with its days.
-func (s *server) listDomains(st api.Status, domains []api.Domain, hasStrips bool) table {
-	t := table{HasStrips: hasStrips}
+// listUptimes returns the table of the overview.
+func (s *server) listUptimes(st api.Status, domains []api.Domain) *table {
 	services := serviceNames(st.Services)
 	days := sinceFirstDay(s.source.Days(services), services)
 
-	perDomain := min(max(maxOverviewBars/max(1, len(domains)), minStrip), maxStrip)
-	var newest map[string][]api.Canary
-	if hasStrips {
-		newest, _ = s.source.NewestMail(perDomain)
-	}
-
+	t := &table{}
 	for _, d := range domains {
 		line := newRow(d, days, false)
 		line.Detail = wording.DomainState(d)
 		line.Link = "?domain=" + d.Name
-		line.Strip = drawStrip(d, newest[d.Name], perDomain, st.Now)
-		t.Legend.addBars(line.Strip)
 		t.Rows = append(t.Rows, line)
 	}
 	return t

@@ -2,9 +2,7 @@ package web
 
 import (
 	"encoding/json"
-	"fmt"
 	"regexp"
-	"strings"
 	"testing"
 	"time"
 
@@ -46,7 +44,7 @@ func inferredOutage() fixed {
 }
 
 func TestOverviewHasARowForEachDomain(t *testing.T) {
-	_, body, _ := get(t, Handler(fullDays{domainOutage(100)}, Options{}), "/?period=90d")
+	_, body, _ := get(t, Handler(fullDays{domainOutage(100)}, Options{}), "/?view=table")
 	rows := regexp.MustCompile(`(?s)<tr class=.*?</tr>`).FindAllString(body, -1)
 	if len(rows) != 100 {
 		t.Fatalf("the overview of 100 domains has %d rows, want 100", len(rows))
@@ -56,13 +54,6 @@ func TestOverviewHasARowForEachDomain(t *testing.T) {
 		[]string{`href="?domain=d99.test"`, "stuck", "Inbound mail is stuck.", "<rect", "100 %", "9 s"})
 	wantTexts(t, "second row of the overview", rows[1], []string{`href="?domain=d0.test"`, "working"})
 	wantTexts(t, "overview", body, []string{"100 domains", "1 stuck, 99 working"})
-}
-
-func TestOverviewHasAStripOfEachDomainsNewestMessages(t *testing.T) {
-	for domains, want := range map[int]int{2: 2 * maxStrip, 100: maxOverviewBars} {
-		_, body, _ := get(t, Handler(busyDomains(domains, false), Options{}), "/")
-		wantEqual(t, fmt.Sprint("links to messages of ", domains, " domains"), strings.Count(body, `href="messages/`), want)
-	}
 }
 
 func TestANewMonitorHasNoEmptyColumn(t *testing.T) {
@@ -76,9 +67,9 @@ func TestANewMonitorHasNoEmptyColumn(t *testing.T) {
 		list[89] = api.Day{State: api.Up, Watched: time.Minute}
 	}
 
-	for _, path := range []string{"/?period=90d", "/public/"} {
+	for _, path := range []string{"/?view=table", "/public/"} {
 		_, page, _ := get(t, Handler(givenDays{f, days}, Options{}), path)
-		wantTexts(t, path, page, []string{">Today</th>", `<rect class="up" x="0"`}, `<rect class="none" x=`, ">Uptime<", ">Delivery time<")
+		wantTexts(t, path, page, []string{">Today</th>", `<rect class="up" x="0"`}, `<rect class="none" x=`, ">Uptime</th>", ">Delivery time<")
 	}
 }
 
@@ -131,7 +122,7 @@ func TestStatusOfADomainHasNothingOfAnother(t *testing.T) {
 
 func TestAllAffectedDomainsAreCounted(t *testing.T) {
 	f := inferredOutage()
-	wantPage(t, f, "/", "12 domains (6 confirmed by test messages)", "12 stuck")
+	wantPage(t, f, "/", "12 domains (6 confirmed by test messages)", "6 stuck", "6 probably stuck")
 	wantPage(t, f, "/incidents/delivery/acme/3", "12 domains (6 confirmed by test messages)")
 	wantPage(t, f, "/public/", "<h1>Incoming email is stuck for 12 domains.")
 }

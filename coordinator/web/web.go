@@ -43,7 +43,7 @@ type Source interface {
 	// These have the test messages. Callers share their results. ok is false if the history has not answered yet.
 	Traffic(services []string, length time.Duration, until time.Time) (_ api.Traffic, ok bool) // a zero until is now
 	IncidentTraffic(api.Incident) (_ api.Traffic, ok bool)
-	NewestMail(n int) (byDomain map[string][]api.Canary, ok bool)
+	GroupTraffic(lanes map[string][]string, length time.Duration, until time.Time) (_ api.Traffic, ok bool)
 	Message(service string, sent time.Time, id probes.ID) (api.Message, error) // api.ErrNotFound or api.ErrUnavailable
 }
 

@@ -25,7 +25,7 @@ type fixed struct {
 	status  api.Status
 	updates []api.Remark
 	traffic map[string]api.DirectionTraffic // in any range
-	newest  map[string][]api.Canary
+	peers   map[string]api.GroupTraffic
 	message api.Message
 }
 
@@ -51,17 +51,22 @@ func (f fixed) Days([]string) map[string][]api.Day {
 }
 func (f fixed) Traffic(_ []string, length time.Duration, until time.Time) (api.Traffic, bool) {
 	end := cmp.Or(until, f.status.Now)
-	return api.Traffic{Range: api.Range{From: end.Add(-length), To: end}, Directions: f.traffic}, true
+	return api.Traffic{Range: api.Range{From: end.Add(-length), To: end}, Directions: f.traffic, Groups: f.peers}, true
 }
 func (f fixed) IncidentTraffic(api.Incident) (api.Traffic, bool) {
 	return f.Traffic(nil, time.Hour, time.Time{})
 }
-func (f fixed) NewestMail(n int) (map[string][]api.Canary, bool) {
-	newest := map[string][]api.Canary{}
-	for domain, all := range f.newest {
-		newest[domain] = all[max(0, len(all)-n):]
+
+// GroupTraffic gives each lane the bars that the region eu has for its first service, as far as a real one has room.
+func (f fixed) GroupTraffic(lanes map[string][]string, length time.Duration, until time.Time) (api.Traffic, bool) {
+	t, _ := f.Traffic(nil, length, until)
+	t.Directions, t.Groups = nil, map[string]api.GroupTraffic{}
+	for key, services := range lanes {
+		first := f.traffic[services[0]]
+		bars := first.Lanes["eu"].Bars
+		t.Groups[key] = api.GroupTraffic{Domains: len(services), Mail: first.Mail, Bars: bars[:min(len(bars), 75)]}
 	}
-	return newest, true
+	return t, true
 }
 func (f fixed) Message(_ string, _ time.Time, id probes.ID) (api.Message, error) {
 	if id != f.message.ID {

@@ -23,7 +23,7 @@ func (r Range) Contains(t time.Time) bool { return !t.Before(r.From) && t.Before
 // Overlaps reports whether two ranges share a moment, or touch each other.
 func (r Range) Overlaps(other Range) bool { return !r.From.After(other.To) && !other.From.After(r.To) }
 
-// Traffic is the test messages of one domain or one incident in a range of time.
+// Traffic is the test messages of one domain, one incident or some groups of domains in a range of time.
 type Traffic struct {
 	// Range is shorter than the one that was asked for if the monitor began to test these services within that.
 	Range
@@ -34,6 +34,29 @@ type Traffic struct {
 	// Directions has an entry for each service of a domain, by the service's name. For an incident, it has one for each
 	// roster.Direction, which holds the test messages of all its domains, and has only Lanes and Slot.
 	Directions map[string]DirectionTraffic
+
+	// Groups has the lanes that were asked for, by their keys. For a domain, it has an entry for each service whose own
+	// messages do not show its state, with those of the other domains that have the same providers.
+	Groups map[string]GroupTraffic
+}
+
+// GroupTraffic is one direction of the mail of several domains, from all regions together.
+type GroupTraffic struct {
+	Domains int
+
+	// These are for a range of up to a day, and are as in DirectionTraffic.
+	Mail        Mail
+	Bars        []Bar
+	Slot, Usual time.Duration
+
+	States []SlotState // for a longer range, oldest first
+}
+
+// SlotState is the worst state that some domains had in a slot of time.
+type SlotState struct {
+	Range
+	State   State // Down, Degraded, Up, or Unknown if none of them was monitored
+	Domains int   // how many of them had it
 }
 
 // DirectionTraffic is the test messages of one direction of mail.

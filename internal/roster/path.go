@@ -230,3 +230,11 @@ func (p *Path) Owners(host string) (owners ProviderSet) {
 	}
 	return owners
 }
+
+// MailProviders returns the domain's gateway, if it has one, and its mailbox provider. It returns nil if p is nil.
+func (p *Path) MailProviders() []Provider {
+	if p == nil {
+		return nil
+	}
+	return p.List(p.Select(Provider.OwesSLA))
+}

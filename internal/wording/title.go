@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"mailquorum/internal/api"
+	"mailquorum/internal/decision/verdict"
 	"mailquorum/internal/duration"
 	"mailquorum/internal/roster"
 )
@@ -29,6 +30,9 @@ func Title(in api.Incident) string {
 	services := titleServices(in, lasts)
 	flows := incidentFlows(in, services)
 	subject := incidentSubject(in, services)
+	if lasts && len(services) < min(len(in.Services), verdict.MaxTried) { // the outage of the whole group is over
+		subject = flows.subject()
+	}
 	if in.IsFalseAlarm() {
 		return subject + ": false alarm about " + flows.name()
 	}

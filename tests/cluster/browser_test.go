@@ -6,6 +6,7 @@ import (
 	"bytes"
 	"context"
 	"flag"
+	"fmt"
 	"io"
 	"maps"
 	"math"
@@ -28,6 +29,8 @@ import (
 )
 
 var screenshots = flag.String("screenshots", "", "write the pictures of TestBrowser to this directory")
+
+var overviewDomains = flag.Int("overview-domains", 100, "how many domains TestBrowserOverview has, from 2 to 500")
 
 // pathFile has five regions, and a bypass that lets the pages name the gateway alone.
 var pathFile = strings.Replace(File, "gateway: acme", "gateway: acme, bypass: canary@"+TenantDomain, 1) +
@@ -74,6 +77,22 @@ func TestBrowser(t *testing.T) {
 			readInBrowser(t, name, s)
 		})
 	}
+}
+
+// TestBrowserOverview shows a service provider's pages in the first hour, after a month, with a gateway down, during its
+// backlog, and with one customer down. A fifth of the domains has another gateway.
+func TestBrowserOverview(t *testing.T) {
+	file := strings.ReplaceAll(CustomersFile(*overviewDomains), "gateway: acme", "gateway: globex")
+	file = strings.Replace(file, "gateway: globex", "gateway: acme", len(listBehindAcme()))
+	readInBrowser(t, fmt.Sprint(*overviewDomains), scene{"overview.mjs", file, "15 09:00"})
+}
+
+// listBehindAcme returns the addresses of those customers of TestBrowserOverview.
+func listBehindAcme() (addresses []string) {
+	for i := 1; i <= *overviewDomains-*overviewDomains/5; i++ {
+		addresses = append(addresses, Customer(i)+"@"+CustomerDomain(i))
+	}
+	return addresses
 }
 
 // bridge carries real HTTP requests into a bubble. Waiting for one stops the bubble's clock, since the
@@ -172,6 +191,7 @@ func readInBrowser(t *testing.T, name string, s scene) {
 // scriptHandler serves the first coordinator's pages, and the script's commands under /test/.
 func scriptHandler(t *testing.T, w *World) http.Handler {
 	first := w.Hosts[pageRegion].Parts()
+	started := time.Now()
 	mux := http.NewServeMux()
 	mux.Handle("/", ButtonHandler(first.Handler, func(a Action) error { return a.Do(w) }))
 	mux.HandleFunc("/several", func(rw http.ResponseWriter, _ *http.Request) {
@@ -179,6 +199,10 @@ func scriptHandler(t *testing.T, w *World) http.Handler {
 	})
 	for name, do := range map[string]func(string) error{
 		"seed":      func(string) error { return seedHistory(w) },
+		"month":     func(string) error { fillHistory(t, w.Hosts[pageRegion], 30*roster.Day, started); return nil },
+		"hold-acme": func(string) error { w.Gateway.Set(mailsim.Hold, listBehindAcme()...); return nil },
+		"mend-acme": func(string) error { w.Gateway.Set(mailsim.Normal, listBehindAcme()...); return nil },
+		"hold-one":  func(address string) error { w.Tenant.Set(mailsim.Hold, address); return nil },
 		"isolate":   func(region string) error { w.Hosts[region].SetDown(true); return nil },
 		"wait":      func(s string) error { d, err := time.ParseDuration(s); time.Sleep(d); return err },
 		"until":     sleepUntil,

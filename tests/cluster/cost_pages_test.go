@@ -3,16 +3,11 @@
 package cluster
 
 import (
-	"encoding/binary"
 	"fmt"
 	"io"
-	"math/rand/v2"
 	"testing"
 	"time"
 
-	"mailquorum/coordinator/records/history"
-	"mailquorum/internal/roster"
-	"mailquorum/probes"
 	"mailquorum/tests/fake/mailsim"
 )
 
@@ -30,8 +25,11 @@ func TestCostOfPages(t *testing.T) {
 		time.Sleep(2 * time.Minute)
 
 		domain := "/?domain=" + CustomerDomain(*costDomains/2)
-		paths := []string{"/", "/?period=90d", domain, domain + "&period=2h", domain + "&period=7d", domain + "&period=90d"}
-		b.printRow("the first page ever, which measures the month", b.cpuTime(func() { b.requestPage("/", "gzip") }).Seconds(), 0, "CPU-seconds")
+		paths := []string{
+			"/", "/?period=1d", "/?period=7d", "/?period=90d", "/?view=table",
+			domain, domain + "&period=2h", domain + "&period=7d", domain + "&period=90d",
+		}
+		b.printRow("the first page ever, which measures the month", b.cpuTime(func() { b.requestPage("/?view=table", "gzip") }).Seconds(), 0, "CPU-seconds")
 		message := "/" + messageLink.FindString(b.requestPage("/", "identity").String())
 		time.Sleep(16 * time.Minute) // until each reading has expired
 		b.measureViews("healthy", append(paths, message))
@@ -93,37 +91,13 @@ func (b *bubble) measureViews(state string, paths []string) {
 		first, shared := b.cpuTime(view), b.cpuTime(view)
 
 		what := fmt.Sprintf("%s: `%.40s`", state, path)
-		b.printRow(what, 1000*first.Seconds(), 1000, "CPU-ms")
+		b.printRow(what, 1000*first.Seconds(), 2000, "CPU-ms")
 		b.printRow(what+", again", 1000*shared.Seconds(), 1000, "CPU-ms")
 		b.printRow(what+", on the wire", float64(size)/1e3, 60, "kB")
 	}
 }
 
-// addPast fills a host's history with the scheduled test messages of some time before now, and returns their number.
-// All have arrived, and their details are gone. Hosts that are filled at the same moment get the same messages.
+// addPast is fillHistory up to now.
 func (b *bubble) addPast(h *Host, length time.Duration) (messages int) {
-	ro := b.roster()
-	random := rand.New(rand.NewPCG(1, 1))
-	now := time.Now()
-
-	for _, s := range ro.Services {
-		batch := history.Batch{Node: "past"}
-		for n, age := 0, s.Interval+time.Duration(random.Int64N(int64(s.Interval))); age < length; n, age = n+1, age+s.Interval {
-			e := history.Entry{Node: roster.Node{Name: batch.Node, Region: ro.Regions[n%len(ro.Regions)].Name}}
-			e.Canary = probes.Canary{
-				ID:      probes.ID(binary.BigEndian.AppendUint64(make([]byte, 8), random.Uint64())),
-				Service: s.Name,
-				Route:   s.Routes[n/len(ro.Regions)%len(s.Routes)].Name,
-				Outcome: probes.Delivered,
-				Sent:    now.Add(-age),
-				Latency: 2*time.Second + time.Duration(random.Int64N(4e9)),
-			}
-			batch.Entries = append(batch.Entries, e)
-		}
-
-		b.must(h.Parts().History.Take(batch, now))
-		messages += len(batch.Entries)
-	}
-	b.must(h.Parts().History.Summarize())
-	return messages
+	return fillHistory(b.T, h, length, time.Now())
 }

@@ -128,12 +128,6 @@ func (h *History) ReadScheduled(service string, from, to time.Time, f func(downt
 	return h.read(query, args, []any{&r.Sent, &r.Latency, &r.Outcome, &r.Failed}, func() { f(r.toDowntime()) })
 }
 
-// ReadNewest calls f with the last n canaries of a service that were sent before a time, newest first.
-func (h *History) ReadNewest(service string, before time.Time, n int, f func(downtime.Canary)) error {
-	const newest = `service = $1 AND sent < $2 AND look = 0 ORDER BY sent DESC LIMIT $3`
-	return h.readOutcomes(newest, []any{service, before.UnixMilli(), n}, f)
-}
-
 // ReadNeighbours returns the canaries that the region of c has sent for a service just before and just after it. Each
 // is zero if there is none.
 func (h *History) ReadNeighbours(service string, c downtime.Canary) (earlier, later downtime.Canary, err error) {

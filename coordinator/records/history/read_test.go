@@ -74,10 +74,6 @@ func testReadingsOfTheStatusPage(t *testing.T, h *History) {
 		}
 	}
 
-	must(h.ReadNewest("mail", noon.Add(4*time.Minute), 1, add))
-	want("the newest before minute 4", 5)
-
-	read = nil
 	must(h.ReadWithScans("mail", noon.Add(2*time.Minute), noon.Add(4*time.Minute), add))
 	want("minutes 2 and 3, with the scan that began before", 2, 3, 4, 5)
 

@@ -110,6 +110,37 @@ func (l Log) RosterOf(in api.Incident) *roster.Roster {
 	return ro
 }
 
+// ListPeers returns the other services of a service's group, as roster.Roster.Groups has it.
+func (t Terms) ListPeers(service string) (peers []string) {
+	ro := t.roster.expand()
+	own := ro.ServiceIndex(service)
+	for _, group := range ro.Groups() {
+		if at := slices.Index(group, own); at >= 0 {
+			for _, i := range slices.Delete(group, at, at+1) {
+				peers = append(peers, ro.Services[i].Name)
+			}
+		}
+	}
+	return peers
+}
+
+// FindMoves returns, for each service that has got another gateway or mailbox provider, when that last happened.
+func (l Log) FindMoves() map[string]time.Time {
+	moves := map[string]time.Time{}
+	paths := map[string]*roster.Path{}
+	for _, t := range l {
+		for _, s := range t.roster.services {
+			name, path := s.rest.Name, s.rest.Path
+			old, isKnown := paths[name]
+			if isKnown && old != path && !slices.Equal(old.MailProviders(), path.MailProviders()) {
+				moves[name] = t.From
+			}
+			paths[name] = path
+		}
+	}
+	return moves
+}
+
 // Between returns the terms that were in force in [from, to).
 func (l Log) Between(from, to time.Time) Log {
 	first := l.indexAt(from)

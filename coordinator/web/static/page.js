@@ -27,15 +27,24 @@ function update(node, fresh) {
   [...node.childNodes].forEach((child, i) => update(child, children[i]));
 }
 
+// filterDomains hides the domains that do not match the search field, while the reader types. Enter asks the server.
+function filterDomains(page) {
+  const wanted = find(".find [type=search]")?.value.trim().toLowerCase() ?? "";
+  for (const e of page.querySelectorAll("#domains :is(li, tbody tr)")) {
+    e.hidden = wanted !== "" && !find("a", e).textContent.toLowerCase().includes(wanted);
+  }
+}
+
 // replaceContent keeps what the reader has opened, scrolled to, typed and focused.
 function replaceContent(page) {
   const focused = document.activeElement;
   const place = findAll(focusable).indexOf(focused);
   const scrolled = findAll(".scroll").map(e => [e.id, e.scrollLeft, e.scrollTop]);
   for (const e of findAll("details")) page.getElementById(e.id)?.toggleAttribute("open", e.open);
-  const form = find(".goto");
+  const forms = findAll(".goto, .find");
+  filterDomains(page);
   for (const part of ["main", ".clock"]) update(find(part), find(part, page));
-  if (form && !form.isConnected) find(".goto")?.replaceWith(form); // with the time that is being typed
+  for (const form of forms.filter(e => !e.isConnected)) find(`.${form.className}`)?.replaceWith(form); // with what is being typed
   for (const [id, x, y] of scrolled) document.getElementById(id)?.scrollTo(x, y);
   if (document.activeElement !== focused) {
     const link = focused.getAttribute("href");
@@ -78,6 +87,7 @@ async function refresh() {
   setTimeout(refresh, period);
 }
 
+document.addEventListener("input", () => filterDomains(document));
 document.addEventListener("keydown", moveFocus);
 showLocalTime();
 if (period) setTimeout(refresh, period);

@@ -93,8 +93,8 @@ await command("tenant/answer 554 5.3.0 <img src=x onerror=alert(1)> no thanks");
 await command("wait/9m");
 await command("tenant/normal");
 await command("until/09:00");
-await read("status-two-domains", "/", /^Mail is working/, /Each bar is a test message of any direction/);
-await follow(desktop, desktop.getByRole("link", { name: "90 days" }));
+await read("status-two-domains", "/", /^Mail is working/, /Mimecast and tenant.test example.test Inbound mail working/);
+await follow(desktop, desktop.getByRole("link", { name: "Uptime" }));
 await read("status-two-domains-days", desktop.url(), /Each bar is a day/);
 assert.match(await readText(desktop), /The last 2 days/);
 

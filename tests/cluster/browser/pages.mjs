@@ -7,10 +7,10 @@ const incident = "/incidents/delivery/acme/1";
 
 if (scene === "many") {
   await command("wait/40m");
-  await read("status-domains-ok", "/", /^Mail is working/, /12 domains 12 working/);
+  await read("status-domains-ok", "/", /^Mail is working/, /12 domains .*12 working/);
   await pressButton("Hold the mail");
   await command("wait/5m");
-  await read("status-domains", "/", /Affected 12 domains/, /12 domains 12 stuck/);
+  await read("status-domains-table", "/?view=table", /stuck for 12 domains/, /12 domains 12 stuck/);
   await read("public-domains", "/public/", /^Incoming and outgoing email is stuck for 12 domains/);
   await read("incident-domains", `/incidents/${(await readStatus()).incidents[0].id}`, /Affected 12 domains/);
 
@@ -91,7 +91,7 @@ await reloading.goto("/?domain=acme-inbound&period=2h&at=2026-12-14T14:10#lanes"
 await reloading.waitForEvent("load");
 assert.match(await readText(reloading), /Mon 14 Dec, 13:10 to 15:10/);
 await reloading.close();
-await read("status-several", "/several", /^acme-inbound: mail is stuck/, /acme-inbound stuck.*office-relay working/);
+await read("status-several", "/several", /^acme-inbound: mail is stuck/, /1 stuck .*acme-inbound 1 working office-relay/);
 await read("incident-open", incident, ...facts, /The problem begins.*Incident declared.*Alert sent/, /\d+ not arrived/);
 await read("public-outage", "/public/", /^Mail from outside is stuck/, /began 03:0\d/, /Everyone who waits/, /Not known yet/);
 

@@ -44,7 +44,7 @@ export async function read(name, path, ...patterns) {
     const text = await readText(page);
     for (const pattern of patterns) assert.match(text, pattern);
     assert.deepEqual(await page.evaluate(findFlaws), [], name);
-    assert(await page.evaluate(() => (document.querySelector(".hero:first-child .facts > :last-child dd") ?? document.querySelector("h1")).getBoundingClientRect().bottom < innerHeight),
+    assert(await page.evaluate(() => (document.querySelector(".hero:first-child > .facts > :last-child dd") ?? document.querySelector("h1")).getBoundingClientRect().bottom < innerHeight),
       `${name}: the answer is not on the first screen`);
     if (path === "/public/" && scene === "route") assert.doesNotMatch(await page.content(), /eu-west|\.test|queued|storage|AC-5501/);
   }

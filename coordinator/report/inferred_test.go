@@ -1,0 +1,50 @@
+package report
+
+import (
+	"encoding/json"
+	"strings"
+	"testing"
+)
+
+// newInferredOutage has seven domains, of which the first few have confirmed the incident.
+func newInferredOutage(confirmed int) *outage {
+	o := newOutage("a.example", "b.example", "c.example", "d.example", "e.example", "f.example", "g.example")
+	in := &o.incident
+	in.Services, in.Suspicions, in.DomainCount = in.Services[:confirmed], in.Suspicions[:confirmed], 7
+	for i := range o.roster.Services {
+		o.roster.Services[i].Provider = in.Provider
+	}
+	return o
+}
+
+func TestAnIncidentCountsTheMailOfItsInferredDomains(t *testing.T) {
+	all, _ := newInferredOutage(7).report(t, "")
+	r, csv := newInferredOutage(5).report(t, "")
+	if got, want := r.Incident.Mail, all.Incident.Mail; got != want || strings.Count(csv, "\n") != 1+want.Sent {
+		t.Errorf("the count is %+v, and the CSV has %d lines, want %+v", got, strings.Count(csv, "\n"), want)
+	}
+	if got, want := r.Incident.Backlog().Accepted, all.Incident.Backlog().Accepted; got != want {
+		t.Errorf("the backlog has %d messages, want %d", got, want)
+	}
+	wantTexts(t, "the report", markdownOf(NewIncidentReport(r)), "The other domains with the same providers | inferred | 60")
+}
+
+func TestNothingIsInferredFromFourDomainsOrAfterTheLastCount(t *testing.T) {
+	counted := newInferredOutage(5)
+	counted.incident.Final = true
+	for domains, o := range map[int]*outage{4: newInferredOutage(4), 5: counted} {
+		if r, _ := o.report(t, ""); r.Incident.Mail.Sent != 30*domains {
+			t.Errorf("the incident of %d domains counts %d messages, want 30 of each", domains, r.Incident.Mail.Sent)
+		}
+	}
+}
+
+func TestAnInferredDomainHasItsOwnReport(t *testing.T) {
+	r, csv := newInferredOutage(5).report(t, "g.example")
+	facts, _ := json.Marshal(r)
+	support, err := WriteSupportCase(r, "")
+	if err != nil || r.Incident.Mail.Delayed != 24 {
+		t.Errorf("got the error %v and the count %+v, want 24 late messages", err, r.Incident.Mail)
+	}
+	wantNoTexts(t, "all formats", string(facts)+csv+support+markdownOf(NewIncidentReport(r)), "a.example", "f.example")
+}

@@ -1,0 +1,114 @@
+package web
+
+import (
+	"fmt"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+
+	"mailquorum/internal/api"
+	"mailquorum/internal/roster"
+)
+
+// withProviders gives each domain of domainOutage a gateway and a mailbox provider, by its number.
+func withProviders(f fixed, of func(domain int) (gateway, mailbox string)) fixed {
+	for i, s := range f.status.Services {
+		gateway, mailbox := of(i / 3)
+		s.Path.Providers = append(providers[:3:3],
+			roster.Provider{Kind: roster.Gateway, Name: gateway}, roster.Provider{Kind: roster.Mailbox, Name: mailbox})
+	}
+	return f
+}
+
+// readGroups returns the headings of the overview's groups. "names" stands where the domains are listed.
+func readGroups(t *testing.T, f fixed, path string) string {
+	_, body, _ := get(t, Handler(f, Options{}), path)
+	body = strings.Replace(body, `<section id="domains">`, "<h3>names</h3>", 1)
+	headings := strings.Join(regexp.MustCompile(`<h3>.*?</h3>`).FindAllString(body, -1), "; ")
+	return regexp.MustCompile(`<[^>]*>`).ReplaceAllString(headings, "")
+}
+
+func TestOverviewDrawsEachGroupOnce(t *testing.T) {
+	two := withProviders(domainOutage(100), func(i int) (string, string) {
+		return []string{"globex", "acme"}[i/80], "microsoft"
+	})
+	wantEqual(t, "two groups", readGroups(t, two, "/"),
+		"Acme and Microsoft 20 domains; names; Globex and Microsoft 80 domains")
+	wantPage(t, two, "/", "Inbound mail stuck for 1 of 20", "Outbound mail working")
+
+	own := withProviders(domainOutage(100), func(i int) (string, string) { return "acme", fmt.Sprintf("mx%d.test", i) })
+	wantEqual(t, "a server for each domain", readGroups(t, own, "/"),
+		"Acme and mx99.test d99.test; names; Acme and 99 mailbox providers 99 domains")
+	wantEqual(t, "one of them, when it is found", readGroups(t, own, "/?find=d42"), "Acme and mx42.test d42.test; names")
+
+	for i := range own.status.Services {
+		own.status.Services[i].State = api.Down
+	}
+	wantEqual(t, "all of them down", readGroups(t, own, "/"), "Acme and 100 mailbox providers 100 domains; names")
+}
+
+// countedOutage is inferredOutage after a count, in which a message of d4.test has arrived and one of d5.test has not.
+func countedOutage() fixed {
+	f := inferredOutage()
+	in := &f.status.Incidents[0]
+	in.DomainCount = 12
+	in.Inferred = map[string]api.Inference{}
+	for i := range 6 {
+		in.Inferred[fmt.Sprintf("d%d.test-inbound", i)] = api.Inference{From: in.Services[0]}
+	}
+	in.MailByService = map[string]api.Mail{"d4.test-inbound": {Sent: 1, OnTime: 1}, "d5.test-inbound": {Sent: 1, Missing: 1}}
+	return f
+}
+
+func TestOverviewSetsTheInferredDomainsApart(t *testing.T) {
+	wantPage(t, countedOutage(), "/",
+		"7 stuck Their own test messages show this for inbound mail. d10.test d11.test d5.test d6.test d7.test d8.test d9.test "+
+			"5 probably stuck This is inferred for inbound mail from other domains with the same providers. d0.test d1.test")
+}
+
+func TestOverviewSaysWhoseMailMayBeWaiting(t *testing.T) {
+	f := countedOutage()
+	for i := range f.status.Services {
+		s := &f.status.Services[i]
+		s.State, s.Incident, s.Suspects = api.Up, "", nil
+	}
+	in := &f.status.Incidents[0]
+	in.State, in.Closed = api.IncidentClosed, f.status.Now
+
+	in.MailByService["d6.test-inbound"] = api.Mail{Sent: 9, Missing: 9}
+	wantPage(t, f, "/", "1 working Some of its own earlier test messages have not arrived. d6.test 11 working d0.test")
+
+	in.MailByService["d7.test-inbound"] = api.Mail{Sent: 2, Missing: 2}
+	wantPage(t, f, "/", "have not arrived. d5.test d6.test d7.test 9 working Earlier mail may not have arrived. This is inferred")
+}
+
+func TestOverviewFindsADomain(t *testing.T) {
+	f := domainOutage(100)
+	wantPage(t, f, "/?find=+D42&period=1d", "1 of 100 domains", "1 working d42.test", "?find=D42&amp;period=7d")
+	wantPage(t, f, "/?find=d4&view=table", "11 of 100 domains", "11 working")
+	wantPage(t, f, "/?find=<b>", `No monitored domain has "&lt;b&gt;" in its name.`)
+	wantPage(t, f, "/?at=2026-11-21T14:10", "?domain=d42.test&amp;period=2h&amp;at=2026-11-21T14:10", "1 stuck now")
+}
+
+func TestADomainShowsItsGroupApart(t *testing.T) {
+	f := countedOutage()
+	held := api.Canary{Service: "d7.test-inbound", Region: "eu", Sent: f.status.Now.Add(-time.Minute), Fate: api.FateMissing}
+	f.peers = map[string]api.GroupTraffic{
+		"d0.test-inbound": {Domains: 11, Mail: api.Mail{Sent: 9, OnTime: 6, Delayed: 1, Missing: 2}, Bars: []api.Bar{{Canary: held}}},
+	}
+	wantPage(t, f, "/?domain=d0.test", "11 other domains", "2 of 9 not arrived, 1 late", "not arrived; d7.test, from eu")
+	_, opt := twoCustomers()
+	wantTexts(t, "its public view", readAll(t, PublicHandler(f, opt), "/domains/d0.test/"), nil, "d7.test", "other domains")
+}
+
+func TestAnIncidentDrawsOnePathOnce(t *testing.T) {
+	f := withProviders(countedOutage(), func(i int) (string, string) { return "acme", []string{"microsoft", "google"}[i/11] })
+	_, body, _ := get(t, Handler(f, Options{}), "/incidents/delivery/acme/3")
+	wantEqual(t, "drawings", strings.Count(body, `<details class="domain"`), 2)
+	wantTexts(t, "the incident's page", body, []string{"<b>11 domains</b>", "each domain", "<b>d11.test</b>"})
+}
+
+func TestATitleNamesTheOneDomainThatIsStillDown(t *testing.T) {
+	wantPage(t, countedOutage(), "/", "d11.test: inbound mail is") // only that has an impact
+}
