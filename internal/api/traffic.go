@@ -46,6 +46,7 @@ type GroupTraffic struct {
 
 	// These are for a range of up to a day, and are as in DirectionTraffic.
 	Mail        Mail
+	FollowUps   Mail // which Mail leaves out
 	Bars        []Bar
 	Slot, Usual time.Duration
 

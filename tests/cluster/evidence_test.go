@@ -3,6 +3,7 @@
 package cluster
 
 import (
+	"cmp"
 	"fmt"
 	"regexp"
 	"strings"
@@ -20,20 +21,26 @@ func TestThePagesHaveTheEvidenceOfAllDomains(t *testing.T) {
 		b.must(b.StartCluster(b.Context()))
 		time.Sleep(10 * time.Minute)
 		b.Gateway.Set(mailsim.Hold)
-		b.awaitAlert(b.Pager, 1)
-		time.Sleep(4 * time.Minute)
-		held := b.Gateway.Undelivered()
+		heldSince := map[string]time.Time{} // by Message-ID
+		for range 7 * 60 {
+			for _, id := range b.Gateway.Undelivered() {
+				heldSince[id] = cmp.Or(heldSince[id], time.Now())
+			}
+			time.Sleep(time.Second)
+		}
 		time.Sleep(time.Minute)
 
+		// The mail of a domain that has never worked is set aside. It begins no incident, and shows none.
 		csv := b.askAsAnn("eu-west", "/api/v1/canaries/"+incident, nil)
-		for _, id := range held {
-			if !strings.Contains(csv, strings.Trim(id, "<>")) {
-				b.Errorf("the CSV lacks %s, which the gateway holds", id)
+		counted := strings.Join(regexp.MustCompile(`(?m)^.*,$`).FindAllString(csv, -1), "\n")
+		in, _ := b.coordinator("eu-west").Incident(incident)
+		for id, since := range heldSince {
+			if since.After(in.Onset.Add(10*time.Second)) && !strings.Contains(csv, id) {
+				b.Errorf("the CSV lacks %s, which the gateway has held since %v", id, since)
 			}
 		}
-		in, _ := b.coordinator("eu-west").Incident(incident)
-		if n := in.Mail.NotArrived(); n < len(held) || n > b.Gateway.Queue()+3 {
-			b.Errorf("%d messages count as not arrived, but the gateway held %d, and now %d", n, len(held), b.Gateway.Queue())
+		if n := in.Mail.NotArrived() + in.Mail.SetAside; n != strings.Count(csv, "\n")-1 || n < len(heldSince)*9/10 {
+			b.Errorf("the count is %+v, but the gateway holds %d messages:\n%s", in.Mail, len(heldSince), csv)
 		}
 		b.wantText("/incidents/"+incident, fmt.Sprint(in.Mail.Counted(), " test messages"), "60 domains problem at Acme")
 
@@ -41,8 +48,8 @@ func TestThePagesHaveTheEvidenceOfAllDomains(t *testing.T) {
 		_, names, _ := strings.Cut(b.readText("/"), "Their own test messages show this")
 		tested, inferred, _ := strings.Cut(names, "probably stuck")
 		for i := 1; i <= 60; i++ {
-			if domain := CustomerDomain(i); strings.Contains(tested, domain) != strings.Contains(csv, domain) {
-				b.Errorf("%s is in the wrong list: %s", domain, names)
+			if domain := CustomerDomain(i); strings.Contains(tested, domain) != strings.Contains(counted, domain) {
+				b.Errorf("%s is in the wrong list; the tested ones are %s", domain, tested)
 			}
 		}
 

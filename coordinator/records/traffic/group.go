@@ -10,9 +10,9 @@ import (
 
 // Group draws the test messages of several domains and of all regions in one lane, and counts them.
 type Group struct {
-	lanes *Lanes
-	mail  api.Mail
-	usual downtime.UsualTimes
+	lanes           *Lanes
+	mail, followUps api.Mail
+	usual           downtime.UsualTimes
 }
 
 // NewGroup returns an empty lane for a range of time.
@@ -22,7 +22,11 @@ func NewGroup(r api.Range) *Group { return &Group{lanes: NewCoarseLanes(r)} }
 func (g *Group) Add(s Service, c downtime.Canary) {
 	described := s.Describe(c)
 	g.lanes.addMessage("", described)
-	if !isScheduled(c) || described.IsUnderWay {
+	if described.IsUnderWay {
+		return
+	}
+	if c.Confirm {
+		g.followUps = g.followUps.Add(described.Fate, c.Latency)
 		return
 	}
 
@@ -33,9 +37,15 @@ func (g *Group) Add(s Service, c downtime.Canary) {
 	}
 }
 
-// Draw returns Mail, Bars, Slot and Usual.
+// Draw returns all but Domains and States.
 func (g *Group) Draw() api.GroupTraffic {
-	return api.GroupTraffic{Mail: g.mail, Bars: g.lanes.bars[""], Slot: g.lanes.slotInUse(), Usual: g.usual.Known()}
+	return api.GroupTraffic{
+		Mail:      g.mail,
+		FollowUps: g.followUps,
+		Bars:      g.lanes.bars[""],
+		Slot:      g.lanes.slotInUse(),
+		Usual:     g.usual.Known(),
+	}
 }
 
 // FindStates divides a range into slots, and returns the worst state of each. services has the spans of each service.

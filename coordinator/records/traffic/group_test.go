@@ -18,9 +18,9 @@ func TestAGroupDrawsAllMessagesAndCountsTheScheduledOnes(t *testing.T) {
 		g.Add(Service{Name: c.ID.String()}, c)
 	}
 
-	got := g.Draw()
-	if len(got.Bars) != 5 || !got.Bars[0].Sent.Equal(at(6)) || got.Mail != (api.Mail{Sent: 2, OnTime: 1, Awaited: 1}) {
-		t.Errorf("got %+v, want five bars in the order of sending, and a count of the first two messages", got)
+	got, want := g.Draw(), api.Mail{Sent: 2, OnTime: 1, Awaited: 1, SetAside: 1}
+	if len(got.Bars) != 5 || !got.Bars[0].Sent.Equal(at(6)) || got.Mail != want || got.FollowUps.Failed != 1 {
+		t.Errorf("got %+v, want five bars in the order of sending, a refused follow-up and the count %+v", got, want)
 	}
 }
 

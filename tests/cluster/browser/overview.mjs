@@ -1,7 +1,7 @@
 // Reads a service provider's pages in TestBrowserOverview. The scene is the number of domains.
 import assert from "node:assert/strict";
 import { readText } from "./common.mjs";
-import { advanceTo, command, count, desktop, finish, openDevice, phone, photograph, read, readStatus, scene } from "./session.mjs";
+import { advanceTo, command, count, desktop, finish, openDevice, phone, photograph, pictures, read, readStatus, scene } from "./session.mjs";
 
 const domains = Number(scene);
 const behindAcme = domains - Math.floor(domains / 5);
@@ -22,6 +22,8 @@ async function wait(minutes) {
 await wait(20);
 await read("overview-first-hour", "/", /Acme and tenant.test/, new RegExp(`${domains} domains`));
 
+// The first turns of 100 domains take hours, which only the pictures are worth.
+while (pictures && domains <= 100 && (await readStatus()).services.some(s => s.state === "unknown")) await wait(10);
 await command("month/");
 await wait(4);
 await read("overview-table", "/?view=table", /100 %/);
@@ -31,7 +33,7 @@ await read("overview-90-days", "/?period=90d", /no outage was seen/);
 await command("hold-acme/");
 await advanceTo("down");
 await wait(8);
-await read("overview-gateway", "/", /Inbound mail stuck/, /\d+ of \d+ not arrived/, /Their own test messages show/);
+await read("overview-gateway", "/", /Inbound mail stuck/, /\d+ of \d+ (follow-ups )?not arrived/, /Their own test messages show/);
 await photograph(desktop, "status-domains", { x: 0, y: 0, width: 1440, height: 1100 });
 assert.equal(await count(desktop, ".names.down li"), behindAcme);
 await wantOnFirstScreen(".names.tested li");
@@ -51,7 +53,7 @@ await plain.close();
 
 if (await count(desktop, ".inferred a")) {
   const inferred = await desktop.locator(".inferred a").first().getAttribute("href");
-  await read("overview-customer", `/${inferred}`, /other domains \d+ of \d+ not arrived/);
+  await read("overview-customer", `/${inferred}`, /other domains \d+ of \d+ (follow-ups )?not arrived/);
 }
 await read("overview-incident", `/incidents/${(await readStatus()).incidents[0].id}`, /not arrived/);
 assert.equal(await count(desktop, "#paths details"), 1);
