@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -56,6 +57,7 @@ func newDecider(cfg *Config) (*decider, error) {
 		providers: map[string]*provider{},
 		states:    newServiceStates(cfg.Store, cfg.Node.Timing.Scale(maxRestart)),
 	}
+	d.states.beforeReload = maps.Clone(cfg.LastStates)
 
 	for _, s := range ro.Services {
 		d.addProvider(s.Provider)

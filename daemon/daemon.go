@@ -104,7 +104,12 @@ func Run(ctx context.Context, o Options) error {
 	}
 
 	planner := &planner{host: o.Host, region: o.Region}
-	process := &process{Options: o, configState: planner.configState, port: keptPort{network: o.Network}}
+	process := &process{
+		Options:     o,
+		configState: planner.configState,
+		port:        keptPort{network: o.Network},
+		publicPort:  keptPort{network: o.Network},
+	}
 	log := newLogBuffer(o.Stderr)
 	defer log.close()
 

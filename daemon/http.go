@@ -48,13 +48,13 @@ func (p *process) openOptionalPorts(a *assembly) (err error) {
 	}
 
 	for _, port := range a.optionalPorts {
-		err := port.open(p.Network)
+		err := port.open()
 		if err != nil && port.isNew {
 			return fmt.Errorf("opening %s: %w", port.setting, err)
 		}
 		if err != nil {
 			a.log.Error("cannot open "+port.setting+": monitoring goes on, and the port is tried again", "err", err)
-			a.background = append(a.background, func(ctx context.Context) { port.retry(ctx, p.Network) })
+			a.background = append(a.background, port.retry)
 		}
 		a.cleanups = append(a.cleanups, port.close)
 	}
@@ -68,9 +68,11 @@ func (p *process) openOptionalPorts(a *assembly) (err error) {
 func (p *process) listOptionalPorts(a *assembly) (ports []*optionalPort, _ error) {
 	now := a.plan.node.File.HTTP
 	before := cmp.Or(p.previous, a.plan).node.File.HTTP
-	add := func(setting, address, addressBefore string, serve func(net.Listener) (stop func())) {
+	add := func(setting, address, addressBefore string, serve func(net.Listener) (stop func())) *optionalPort {
 		isNew := address != addressBefore
-		ports = append(ports, &optionalPort{setting: setting, address: address, isNew: isNew, serve: serve})
+		port := &optionalPort{setting: setting, address: address, isNew: isNew, listen: p.Network.listen, serve: serve}
+		ports = append(ports, port)
+		return port
 	}
 
 	if now.MetricsListen != "" {
@@ -81,9 +83,10 @@ func (p *process) listOptionalPorts(a *assembly) (ports []*optionalPort, _ error
 		})
 	}
 	if now.PublicListen != "" && a.public != nil {
-		add("http.public_listen", now.PublicListen, before.PublicListen, func(l net.Listener) func() {
+		port := add("http.public_listen", now.PublicListen, before.PublicListen, func(l net.Listener) func() {
 			return node.StartHTTP(l, a.public, a.log.With("view", "public"))
 		})
+		port.listen = p.publicPort.listen
 	}
 	if a.Coordinator == nil || !p.shouldHaveLogin(a.plan) {
 		return ports, nil
@@ -127,14 +130,15 @@ func (p *process) shouldHaveLogin(plan *plan) bool {
 type optionalPort struct {
 	setting, address string
 	isNew            bool // this reload adds or changes the address, so somebody is there to correct it
+	listen           func(address string) (net.Listener, error)
 	serve            func(net.Listener) (stop func())
 
 	stop    func()                          // nil while it is closed
 	failure atomic.Pointer[wire.ClosedPort] // nil while it is open
 }
 
-func (o *optionalPort) open(w Network) error {
-	l, err := w.listen(o.address)
+func (o *optionalPort) open() error {
+	l, err := o.listen(o.address)
 	if err != nil {
 		o.failure.CompareAndSwap(nil, &wire.ClosedPort{Setting: o.setting, Reason: err.Error(), Since: time.Now().Unix()})
 		return err
@@ -146,9 +150,9 @@ func (o *optionalPort) open(w Network) error {
 }
 
 // retry tries to open the port until that succeeds, or ctx ends.
-func (o *optionalPort) retry(ctx context.Context, w Network) {
+func (o *optionalPort) retry(ctx context.Context) {
 	for wait.For(ctx, retryPause) {
-		if o.open(w) == nil {
+		if o.open() == nil {
 			return
 		}
 	}

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"mailquorum/agent/journal"
+	"mailquorum/coordinator"
 	"mailquorum/coordinator/records/history"
 	"mailquorum/coordinator/records/store"
 	"mailquorum/internal/cluster/node"
@@ -78,6 +79,9 @@ type process struct {
 	setups   *node.Setups
 	previous *plan  // of the last run that started
 	lastBoot uint64 // of that run
+
+	lastStates coordinator.LastStates // of that run
+	publicPort keptPort
 }
 
 // assembly is a node under construction.
@@ -123,6 +127,9 @@ func (p *process) runNode(ctx context.Context, plan *plan, log *slog.Logger, rea
 
 	p.previous = plan
 	defer func() { p.lastBoot = a.Node.Boot() }()
+	if a.Coordinator != nil {
+		defer func() { p.lastStates = a.Coordinator.LastStates() }()
+	}
 	ready(a.Node.IsAlive)
 	if p.Hooks.Started != nil {
 		p.Hooks.Started(a.Parts)
@@ -132,6 +139,12 @@ func (p *process) runNode(ctx context.Context, plan *plan, log *slog.Logger, rea
 
 // assemble builds the node with its jobs, and opens its ports.
 func (p *process) assemble(ctx context.Context, a *assembly) error {
+	if a.plan.has(roster.Coordinator) {
+		p.publicPort.keepAt(a.plan.node.File.HTTP.PublicListen)
+	} else {
+		p.publicPort.close()
+	}
+
 	if err := p.newNode(a); err != nil {
 		return err
 	}
@@ -249,6 +262,7 @@ func (p *process) openJournal(log *slog.Logger) (err error) {
 
 func (p *process) close() (err error) {
 	p.port.close()
+	p.publicPort.close()
 	if p.journal != nil {
 		err = p.journal.Close()
 	}

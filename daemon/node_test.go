@@ -372,3 +372,28 @@ func wantRun(t *testing.T, text string, secrets map[string]string, isGood bool) 
 		}
 	})
 }
+
+func TestThePublicPortStaysOpenAcrossAReload(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const address = "127.0.0.1:9312"
+		const port = "\nhttp: {public_listen: '" + address + "'}\n"
+		s := newSite(t, titledFile("first")+port)
+		opened := 0
+		s.Network.Listen = func(at string) (net.Listener, error) {
+			if at == address {
+				opened++
+			}
+			return s.net.Listen(at)
+		}
+		defer s.start()()
+
+		s.reload(titledFile("second") + port)
+		s.wantAlert("/public/", "second")
+		if opened != 1 {
+			t.Errorf("the port was opened %d times, want once", opened)
+		}
+
+		s.reload(titledFile("third"))
+		must(s.net.Listen(address)).Close() // it is free as soon as the file lacks it
+	})
+}

@@ -1,12 +1,16 @@
 package daemon
 
 import (
+	"errors"
 	"net"
 	"sync"
+	"syscall"
+	"time"
 )
 
-// keptPort keeps the receiver's port open while the node reloads. A mail server that finds it closed may stay away
-// for an hour. One that connects during a reload only waits a moment for the greeting. It is safe for concurrent use.
+// keptPort keeps a port open while the node reloads, so that a client only waits a moment. A mail server that finds the
+// receiver's port closed may stay away for an hour, and a reader of the public view would get an error. It is safe for
+// concurrent use.
 type keptPort struct {
 	network Network
 
@@ -66,6 +70,10 @@ func (p *keptPort) listen(address string) (net.Listener, error) {
 func (p *keptPort) accept(s *socket) {
 	for {
 		conn, err := s.Accept()
+		if errors.Is(err, syscall.EMFILE) || errors.Is(err, syscall.ENFILE) { // a lack of file descriptors passes
+			time.Sleep(time.Second)
+			continue
+		}
 		if err != nil {
 			p.mu.Lock()
 			defer p.mu.Unlock()

@@ -169,3 +169,15 @@ func TestAnUnreadableMailboxIsNotOnlyInternalEmail(t *testing.T) {
 			"Internal email cannot", "Incoming email cannot", "Internal email works")
 	}
 }
+
+func TestThePublicViewKeepsTheStatesOfBeforeAReload(t *testing.T) {
+	f := domainOutage(2)
+	before := readAll(t, PublicHandler(f, optionsOf(f)), "/")
+	f.status.BeforeReload = map[string]api.Service{}
+	for i, s := range f.status.Services {
+		f.status.Services[i] = api.Service{Name: s.Name, State: api.Unknown, Path: s.Path, Flow: s.Flow}
+		s.Path = nil
+		f.status.BeforeReload[s.Name] = s
+	}
+	wantEqual(t, "the view after a reload", readAll(t, PublicHandler(f, optionsOf(f)), "/"), before)
+}
