@@ -324,3 +324,11 @@ func TestTheRunbooksStepsInAnOutage(t *testing.T) {
 		h.await("status", "stays open, waiting")
 	})
 }
+
+func TestInitWritesTheHostsZone(t *testing.T) {
+	onInternet(t, func(h *host, _ *cluster.Internet) {
+		h.want(exitOK, h.initWithPager()+" --dry-run", "\n# zone: Europe/London\n")
+		h.Setenv("TZ", "America/New_York")
+		h.want(exitOK, h.initWithPager()+" --dry-run", "\nzone: America/New_York\n")
+	})
+}

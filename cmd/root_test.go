@@ -10,6 +10,7 @@ import (
 	"net/http/httptest"
 	"os"
 	"os/signal"
+	"path/filepath"
 	"strings"
 	"syscall"
 	"testing"
@@ -35,6 +36,9 @@ func TestMain(m *testing.M) {
 	net.DefaultResolver.PreferGo = true // init looks up a domain's MX, which must not leave this host
 	net.DefaultResolver.Dial = func(context.Context, string, string) (net.Conn, error) { return nil, net.ErrClosed }
 	testnet.ReadyDNS()
+	if filepath.Base(os.Args[0]) != "mailquorum" {
+		os.Setenv("TZ", "UTC") // init writes the host's zone into the file; scripts have their own environment
+	}
 
 	testscript.Main(m, map[string]func(){
 		"mailquorum": func() { os.Exit(Main(os.Args[1:])) },

@@ -143,3 +143,17 @@ func TestViewersReadTheHistoryOneAtATime(t *testing.T) {
 		readTraffic(t, c, day, began.Add(day))
 	})
 }
+
+func TestTheDaysAreThoseOfTheMonitorsZone(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, _ := fillDays(t) // its outage begins on 2 January at 09:20 UTC
+		c.cfg.Zone = time.FixedZone("Marquesas", -(9*60+30)*60)
+
+		days := c.Days([]string{"mail"})["mail"]
+		wantEqual(t, "number of days", len(days), daysShown)
+		for i, want := range []string{"1 Jan 00:00 10m0s", "2 Jan 00:00 20m0s", "3 Jan 00:00 0s"} {
+			d := days[len(days)-3+i]
+			wantEqual(t, "start and downtime of a day", d.Start.Format("2 Jan 15:04 ")+d.Down.String(), want)
+		}
+	})
+}

@@ -279,6 +279,8 @@ func (o Init) addSettings(w *domainWizard, receiver string) {
 		}
 	}
 
+	addZone(s)
+
 	// In the file, the name outlasts the loss of the host's state.
 	name := setup.NewMonitorName(roster.GenerateKey().Public())
 	if w.host.State.Newest != nil {

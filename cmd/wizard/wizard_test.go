@@ -1,6 +1,8 @@
 package wizard
 
 import (
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 
@@ -53,5 +55,31 @@ domains:
 	}
 	if mailbox, account := suggestMailbox(f, "new.test"), f.AccountNames()[0]; mailbox != "canary@new.test" || account != "own" {
 		t.Errorf("the mailbox is %s, and the first account is %s", mailbox, account)
+	}
+}
+
+func TestTheHostsZoneIsFound(t *testing.T) {
+	link := filepath.Join(t.TempDir(), "localtime")
+	if err := os.Symlink("../usr/share/zoneinfo/Australia/Sydney", link); err != nil {
+		t.Fatal(err)
+	}
+
+	for tz, want := range map[string]string{
+		"unset":                                 "Australia/Sydney",
+		":" + link:                              "Australia/Sydney",
+		"America/New_York":                      "America/New_York",
+		":/usr/share/zoneinfo/posix/Asia/Tokyo": "Asia/Tokyo",
+		"":                                      "",
+		"Etc/UTC":                               "",
+		"Local":                                 "",
+		"CET-1CEST,M3.5.0,M10.5.0/3":            "",
+	} {
+		t.Setenv("TZ", tz)
+		if tz == "unset" {
+			os.Unsetenv("TZ")
+		}
+		if got := findHostZone(link); got != want {
+			t.Errorf("zone with TZ=%s is %q, want %q", tz, got, want)
+		}
 	}
 }

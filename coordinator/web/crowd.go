@@ -94,6 +94,7 @@ func newPublicMux(source Source, opt Options, caching string) *http.ServeMux {
 		mux.Handle(root+"/feed.atom", s.serveView("application/atom+xml; charset=utf-8", writeFeed))
 		mux.Handle(root+"/api/v2/status.json", s.serveView(jsonType, writeStatuspageStatus))
 		mux.Handle(root+"/api/v2/summary.json", s.serveView(jsonType, writeStatuspageSummary))
+		mux.Handle(root+"/api/v2/components.json", s.serveView(jsonType, writeStatuspageComponents))
 		mux.HandleFunc(root+"/public.css", s.serveStyle)
 		mux.HandleFunc(root+"/static/{file}", serveStatic)
 

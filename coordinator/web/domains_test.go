@@ -43,7 +43,7 @@ func twoCustomers() (fixed, Options) {
 // readAll returns the public page, the feed and the Statuspage summary below a path.
 func readAll(t *testing.T, h http.Handler, root string) (all string) {
 	t.Helper()
-	for _, path := range []string{"", "feed.atom", "api/v2/summary.json"} {
+	for _, path := range []string{"", "feed.atom", "api/v2/summary.json", "api/v2/components.json"} {
 		code, body, _ := get(t, h, root+path)
 		if code != http.StatusOK {
 			t.Errorf("status of GET %s = %d, want 200", root+path, code)
@@ -105,6 +105,7 @@ func TestPublicByDomainHasNoListOfDomains(t *testing.T) {
 	for path, want := range map[string]int{
 		"/": 404, "/feed.atom": 404, "/domains/": 404, "/domains/d2.test/": 404,
 		"/domains/d0.test": 303, "/domains/d0.test/": 200, "/domains/d0.test/static/style.css": 200,
+		"/api/v2/components.json": 404, "/domains/d0.test/api/v2/components.json": 200,
 		"/api/v2/status.json": 404, "/api/v2/summary.json": 404, "/domains/d0.test/api/v2/status.json": 200,
 	} {
 		t.Run(path, func(t *testing.T) {

@@ -88,7 +88,7 @@ func TestPublicViewLeaksNothing(t *testing.T) {
 	}
 	for _, in.State = range []api.IncidentState{api.IncidentOpen, api.IncidentRecovering} {
 		for _, path := range []string{
-			"/", "/feed.atom", "/api/v2/status.json", "/api/v2/summary.json",
+			"/", "/feed.atom", "/api/v2/status.json", "/api/v2/summary.json", "/api/v2/components.json",
 			"/domains/a.test/", "/domains/a.test/feed.atom", "/domains/a.test/api/v2/summary.json",
 		} {
 			t.Run(fmt.Sprint(in.State, " at ", path), func(t *testing.T) {

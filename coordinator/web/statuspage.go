@@ -48,12 +48,14 @@ type spComponent struct {
 	ID                 string    `json:"id"`
 	PageID             string    `json:"page_id"`
 	Name               string    `json:"name"`
-	Status             string    `json:"status"` // operational, degraded_performance, partial_outage or major_outage
+	Status             string    `json:"status"` // as mailStatus, or under_maintenance
 	Description        string    `json:"description"`
 	Position           int       `json:"position"`
 	Created            time.Time `json:"created_at"`
 	Updated            time.Time `json:"updated_at"`
 	OnlyShowIfDegraded bool      `json:"only_show_if_degraded"`
+
+	mailStatus string // operational, degraded_performance, partial_outage or major_outage
 }
 
 // spIncident is an incident, an announcement or a maintenance.
@@ -89,6 +91,11 @@ func writeStatuspageSummary(w io.Writer, v publicView) error {
 	return json.NewEncoder(w).Encode(newStatuspageSummary(v))
 }
 
+func writeStatuspageComponents(w io.Writer, v publicView) error {
+	s := newStatuspageSummary(v)
+	return json.NewEncoder(w).Encode(map[string]any{"page": s.Page, "components": s.Components})
+}
+
 // statuspageID returns an ID of 12 characters, which is the same at all coordinators.
 func statuspageID(parts ...string) string {
 	return fmt.Sprintf("%.6x", sha256.Sum256([]byte(strings.Join(parts, " "))))
@@ -110,7 +117,11 @@ func newStatuspageSummary(v publicView) spSummary {
 			Position:    i + 1,
 			Created:     now,
 			Updated:     now,
+			mailStatus:  componentStatus(r),
 		})
+		if v.isUnderMaintenance(r) {
+			s.Components[i].Status = "under_maintenance"
+		}
 	}
 
 	s.Status.Indicator, s.Status.Description = indicatorOf(s.Components), v.Title
@@ -151,12 +162,31 @@ func componentStatus(r row) string {
 	return "operational"
 }
 
+// isUnderMaintenance reports whether some of a row's mail fails, and all of that is within a published window.
+func (v publicView) isUnderMaintenance(r row) bool {
+	isAnyFailing := false
+	for _, s := range r.services {
+		if !s.IsFailing() && !slices.Contains(v.interrupted, s.Name) {
+			continue
+		}
+
+		covers := func(m publicMaintenance) bool {
+			return !v.Now.Before(m.From) && v.Now.Before(m.Until) && slices.Contains(m.services, s.Name)
+		}
+		if !slices.ContainsFunc(v.Maintenance, covers) {
+			return false
+		}
+		isAnyFailing = true
+	}
+	return isAnyFailing
+}
+
 // indicatorOf sums up some components: critical if all are down, major if some mail is, and minor for any other
-// trouble.
+// trouble. Like the headline, it does so during maintenance too.
 func indicatorOf(components []spComponent) string {
 	count := map[string]int{}
 	for _, c := range components {
-		count[c.Status]++
+		count[c.mailStatus]++
 	}
 
 	switch {

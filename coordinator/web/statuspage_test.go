@@ -181,3 +181,33 @@ func TestThePublicViewKeepsTheStatesOfBeforeAReload(t *testing.T) {
 	}
 	wantEqual(t, "the view after a reload", readAll(t, PublicHandler(f, optionsOf(f)), "/"), before)
 }
+
+func TestAComponentIsUnderMaintenanceIfAllItsFailingMailIs(t *testing.T) {
+	const in, out = "d1.test-inbound", "d1.test-outbound"
+	for name, c := range map[string]struct {
+		kind     string
+		begins   time.Duration
+		services []string
+		want     string
+	}{
+		"a window for all mail":    {api.Maintenance, 0, nil, "under_maintenance"},
+		"one for the failing mail": {api.Maintenance, 0, []string{in, out}, "under_maintenance"},
+		"one for a part of it":     {api.Maintenance, 0, []string{in}, "partial_outage"},
+		"one that has not begun":   {api.Maintenance, time.Minute, nil, "partial_outage"},
+		"a silence":                {api.Silence, 0, nil, "partial_outage"},
+	} {
+		f := domainOutage(2)
+		f.status.Services[4].State, f.status.Services[4].Incident = api.Down, f.status.Incidents[0].ID
+		without := readSummary(t, f, "/")
+
+		from := f.status.Now.Add(c.begins)
+		f.status.Silences = []api.Remark{{Kind: c.kind, Services: c.services, From: from, Until: from.Add(time.Hour)}}
+		s := readSummary(t, f, "/")
+		wantEqual(t, "the failing domain with "+name, s.Components[0].Status, c.want)
+		wantEqual(t, "the working domain with "+name, s.Components[1].Status, "operational")
+		wantEqual(t, "the headline with "+name, s.Status, without.Status)
+
+		_, body, _ := get(t, PublicHandler(f, optionsOf(f)), "/api/v2/components.json")
+		wantTexts(t, "components.json with "+name, body, []string{`"page":{`, `"status":"` + c.want}, "incidents")
+	}
+}

@@ -33,7 +33,7 @@ type Sample struct {
 // RecentIntervals is how many probe intervals Region.Recent covers.
 const RecentIntervals = 10
 
-// Day is one service's day, from midnight UTC.
+// Day is one service's day, from midnight in the monitor's time zone.
 type Day struct {
 	Start    time.Time
 	State    State         // at its worst: Down, Degraded, Up, or Unknown if it was not watched

@@ -1,4 +1,5 @@
-// Package instant has min and max for times, which the built-in functions cannot compare, and the times of ticks.
+// Package instant has min and max for times, which the built-in functions cannot compare. It also finds the times of
+// ticks, and the starts of days.
 package instant
 
 import "time"
@@ -17,6 +18,17 @@ func Min(a, b time.Time) time.Time {
 		return b
 	}
 	return a
+}
+
+// StartOfDay returns when the day begins that is n days after that of t, in the location of t. That is midnight, unless
+// the clocks skip it, as those of Chile do in spring.
+func StartOfDay(t time.Time, n int) time.Time {
+	year, month, day := t.Date()
+	start := time.Date(year, month, day+n, 0, 0, 0, 0, t.Location())
+	if isEveningBefore := start.Hour() > 12; isEveningBefore {
+		_, start = start.ZoneBounds()
+	}
+	return start
 }
 
 // UntilTick returns the pause before the next round of periodic work. It shortens the period so that it ends on a

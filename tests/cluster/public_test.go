@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"mailquorum/coordinator/web"
+	"mailquorum/internal/api"
 	"mailquorum/tests/fake/mailsim"
 )
 
@@ -80,5 +81,45 @@ func TestUsersAreTold(t *testing.T) {
 
 		b.askAsAnn("eu-west", act, url.Values{"kind": {"update"}, "of": {id}})
 		b.within(10*time.Second, "withdrawal", func() bool { return !says(view, right) && !says(view, wrong) })
+	})
+}
+
+// An incident once stood under the wrong day. Virtual time begins at midnight
+// UTC on 1 January 2000, which is the afternoon of 31 December in California.
+func TestTheDayBarsHaveTheMonitorsDays(t *testing.T) {
+	inBubble(t, "zone: America/Los_Angeles\n"+File, func(b *bubble) {
+		b.Gateway.Set(mailsim.Hold)
+		b.awaitAlert(b.Pager, 1)
+		time.Sleep(20 * time.Minute)
+
+		page := b.askAsAnn(measured, "/public/", nil)
+		bar := regexp.MustCompile(`<rect class="down"[^>]*><title>([^<]*)`).FindStringSubmatch(page)
+		if !strings.Contains(page, "31 December 1999") || bar == nil {
+			b.Fatalf("the view lacks the incident or its bar:\n%s", b.readText("/public/"))
+		}
+		if !strings.HasPrefix(bar[1], "31 Dec") {
+			b.Errorf("the incident is of 31 December, which is today, and its bar says %q", bar[1])
+		}
+	})
+}
+
+// Some readers of Statuspage ask only for components.json.
+func TestComponentsAreUnderMaintenanceOnlyWithinTheWindow(t *testing.T) {
+	inBubble(t, File, func(b *bubble) {
+		const components = "/public/api/v2/components.json"
+		now := time.Now()
+		window := api.Remark{Kind: api.Maintenance, Author: "ann", From: now, Until: now.Add(15 * time.Minute)}
+		_, err := b.coordinator(measured).AddRemark(window)
+		b.must(err)
+		b.wantText(components, `"status":"operational"`)
+		b.wantNoText(components, "under_maintenance")
+
+		b.Gateway.Set(mailsim.Hold, mailsim.In)
+		time.Sleep(10 * time.Minute)
+		b.wantText(components, `"name":"Incoming email","status":"under_maintenance"`)
+		b.wantText("/public/", "Incoming email is stuck")
+
+		time.Sleep(6 * time.Minute)
+		b.wantText(components, `"name":"Incoming email","status":"major_outage"`)
 	})
 }
