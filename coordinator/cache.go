@@ -1,13 +1,21 @@
 package coordinator
 
 import (
+	"cmp"
+	"errors"
+	"log/slog"
 	"sync"
+	"sync/atomic"
 	"time"
+
+	"mailquorum/internal/panics"
 )
 
 // cache shares one reading of the history among all viewers, and shields them from a database
-// that hangs. Nothing is read while nobody looks.
+// that hangs. Nothing is read while nobody looks. A reading that panics has only failed.
 type cache[T any] struct {
+	bugs *bugRecorder // may be nil
+
 	mu        sync.Mutex
 	value     T
 	err       error
@@ -77,7 +85,11 @@ func (c *cache[T]) startLoad(load func() (T, error)) {
 }
 
 func (c *cache[T]) fill(load func() (T, error)) {
-	value, err := load()
+	var value T
+	err := cmp.Or(c.bugs, &bugRecorder{}).catch(func() (err error) {
+		value, err = load()
+		return err
+	})
 
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -104,6 +116,8 @@ func (c *cache[T]) expire() {
 
 // cacheSet has a cache for each key. It starts afresh when it is full.
 type cacheSet[T any] struct {
+	bugs *bugRecorder // for its caches
+
 	mu    sync.Mutex
 	byKey map[string]*cache[T]
 }
@@ -115,7 +129,7 @@ func (s *cacheSet[T]) find(key string, capacity int) *cache[T] {
 		if s.byKey == nil || len(s.byKey) >= capacity {
 			s.byKey = map[string]*cache[T]{}
 		}
-		s.byKey[key] = &cache[T]{}
+		s.byKey[key] = &cache[T]{bugs: s.bugs}
 	}
 	return s.byKey[key]
 }
@@ -126,4 +140,26 @@ func (s *cacheSet[T]) expire() {
 	for _, c := range s.byKey {
 		c.expire()
 	}
+}
+
+// bugRecorder logs the panics of readings, and remembers the last one for the pages.
+type bugRecorder struct {
+	log  *slog.Logger
+	last atomic.Pointer[time.Time]
+}
+
+// bugShownFor lasts until a page that has stopped waiting for its reading refreshes itself.
+const bugShownFor = 30 * time.Second
+
+func (r *bugRecorder) catch(read func() error) error {
+	err := panics.Catch(r.log, read)
+	if errors.Is(err, panics.ErrBug) {
+		r.last.Store(new(time.Now()))
+	}
+	return err
+}
+
+func (r *bugRecorder) hasRecentBug() bool {
+	last := r.last.Load()
+	return last != nil && time.Since(*last) < bugShownFor
 }

@@ -3,6 +3,7 @@ package coordinator
 import (
 	"cmp"
 	"fmt"
+	"log/slog"
 	"slices"
 	"strings"
 	"time"
@@ -29,6 +30,8 @@ const (
 // overviewCaches hold what the status page needs of the history, by service. The key of recent and
 // lastDay is the list of services that a view shows.
 type overviewCaches struct {
+	bugs *bugRecorder
+
 	recent  cacheSet[map[string][]history.Row]
 	lastDay cacheSet[map[string]dayOfMail]
 	days    cache[map[string][]downtime.Span]
@@ -40,6 +43,31 @@ type overviewCaches struct {
 	traffic  cacheSet[api.Traffic] // by services and time, or by incident
 	messages cacheSet[foundMessage]
 	turn     chan struct{} // capacity 1: full while one of these two is being read
+}
+
+// prepare must be called before the first use.
+func (o *overviewCaches) prepare(log *slog.Logger) {
+	o.turn = make(chan struct{}, 1)
+	o.bugs = &bugRecorder{log: log}
+
+	o.recent.bugs = o.bugs
+	o.lastDay.bugs = o.bugs
+	o.days.bugs = o.bugs
+	o.mail.bugs = o.bugs
+	o.allDays.bugs = o.bugs
+	o.figures.bugs = o.bugs
+	o.traffic.bugs = o.bugs
+	o.messages.bugs = o.bugs
+}
+
+// DescribeHistoryProblem tells the reader of a page why it may lack parts of the history, or returns "". It does not
+// block.
+func (c *Coordinator) DescribeHistoryProblem() string {
+	if c.overview.bugs.hasRecentBug() {
+		return "A bug in mailquorum has just stopped a reading of the history, so test messages or figures may be " +
+			"missing. Alerts are not affected. This host's log has the details."
+	}
+	return ""
 }
 
 // expireFigures has the uptimes measured again for the next viewer.

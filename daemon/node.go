@@ -20,6 +20,7 @@ import (
 	"mailquorum/internal/cluster/node"
 	"mailquorum/internal/cluster/wire"
 	"mailquorum/internal/instant"
+	"mailquorum/internal/panics"
 	"mailquorum/internal/roster"
 	"mailquorum/internal/sqlite"
 	"mailquorum/internal/telemetry"
@@ -128,13 +129,21 @@ func (p *process) runNode(ctx context.Context, plan *plan, log *slog.Logger, rea
 	p.previous = plan
 	defer func() { p.lastBoot = a.Node.Boot() }()
 	if a.Coordinator != nil {
-		defer func() { p.lastStates = a.Coordinator.LastStates() }()
+		defer p.keepLastStates(a)
 	}
 	ready(a.Node.IsAlive)
 	if p.Hooks.Started != nil {
 		p.Hooks.Started(a.Parts)
 	}
 	return errors.Join(a.Node.Run(ctx), stop())
+}
+
+// keepLastStates keeps the states of a coordinator that has stopped. That runs the code of the status page.
+func (p *process) keepLastStates(a *assembly) {
+	_ = panics.Catch(a.log, func() error { // without them, the public view says that it does not know
+		p.lastStates = a.Coordinator.LastStates()
+		return nil
+	})
 }
 
 // assemble builds the node with its jobs, and opens its ports.

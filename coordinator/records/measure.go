@@ -1,11 +1,13 @@
 package records
 
 import (
+	"errors"
 	"time"
 
 	"mailquorum/coordinator/records/downtime"
 	"mailquorum/coordinator/records/history"
 	"mailquorum/coordinator/records/terms"
+	"mailquorum/internal/panics"
 	"mailquorum/internal/roster"
 	"mailquorum/internal/sqlite"
 )
@@ -37,7 +39,9 @@ func (m *Meter) start() (err error) {
 	if m.isStarted {
 		return nil
 	}
-	if err := m.History.Summarize(); err != nil {
+	if err := m.History.Summarize(); errors.Is(err, panics.ErrBug) {
+		return err
+	} else if err != nil {
 		m.Node.Log.Debug("the figures lack the newest test messages", "err", err)
 		m.IsBehind = true
 	}

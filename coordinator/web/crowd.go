@@ -40,7 +40,7 @@ const (
 // Handler, other sites may frame and fetch it.
 func PublicHandler(source Source, opt Options) http.Handler {
 	opt.Log = cmp.Or(opt.Log, slog.New(slog.DiscardHandler))
-	views := compress(withHeaders(publicPolicy, newPublicMux(source, opt, "public")))
+	views := compress(withHeaders(publicPolicy, catchPanics(opt.Log, newPublicMux(source, opt, "public"))))
 
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Access-Control-Allow-Origin", "*")

@@ -69,6 +69,7 @@ func (s *server) showIncident(w http.ResponseWriter, r *http.Request) error {
 	p.Tone = p.Answer.Tone
 	p.Refresh = 10
 	p.addFates(p.Report)
+	p.HistoryProblem = s.HistoryProblem()
 	return renderTemplate(w, http.StatusOK, "incident.tmpl", p)
 }
 

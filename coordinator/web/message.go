@@ -2,6 +2,7 @@ package web
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"net/http"
 	"net/url"
@@ -59,6 +60,9 @@ func (s *server) showMessage(w http.ResponseWriter, r *http.Request) error {
 		return fmt.Errorf("%w: the ID of a test message has %d letters and digits", api.ErrNotFound, probes.IDChars)
 	}
 	m, err := s.source.Message(r.PathValue("service"), sent, id)
+	if problem := s.HistoryProblem(); errors.Is(err, api.ErrUnavailable) && problem != "" {
+		return fmt.Errorf("the test message cannot be read: %s", problem)
+	}
 	if err != nil {
 		return err
 	}

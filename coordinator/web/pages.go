@@ -28,6 +28,8 @@ type frame struct {
 	Root        string // precedes each link: see rootOf
 	User        string // who is logged in; "": nobody
 
+	HistoryProblem string // see Options
+
 	query string // of the page's own URL
 }
 

@@ -140,6 +140,7 @@ func (s *server) showStatus(w http.ResponseWriter, r *http.Request) error {
 			p.Answers[i].IsBrief = true
 		}
 	}
+	p.HistoryProblem = s.HistoryProblem()
 	return renderTemplate(w, http.StatusOK, "status.tmpl", p)
 }
 

@@ -22,6 +22,7 @@ import (
 	"mailquorum/coordinator/report"
 	"mailquorum/internal/api"
 	"mailquorum/internal/login"
+	"mailquorum/internal/panics"
 	"mailquorum/internal/roster"
 	"mailquorum/internal/secret"
 	"mailquorum/probes"
@@ -65,7 +66,7 @@ type Options struct {
 	Write   Write
 	Hooks   map[string]http.Handler // webhooks by destination name, served at /hooks/NAME
 	Buttons []Button                // the demo's buttons on the status page
-	Log     *slog.Logger            // gets the requests with a wrong token, and why ReadStyle fails
+	Log     *slog.Logger            // gets the requests with a wrong token, panics, and why ReadStyle fails
 
 	Services   map[string]ServiceInfo // by name
 	Support    map[string]string      // how to reach a provider, by its name; not public
@@ -78,6 +79,9 @@ type Options struct {
 
 	// ReadStyle returns the company's stylesheet for the public view, or fs.ErrNotExist if there is none. It may block.
 	ReadStyle func() ([]byte, error)
+
+	// HistoryProblem says why parts of the history cannot be read, or returns "". A page asks after its own readings.
+	HistoryProblem func() string
 
 	// BugReport returns a ZIP archive about the last period of that length, api.ErrInvalid or a disk error.
 	BugReport func(since time.Duration) ([]byte, error)
@@ -130,6 +134,9 @@ type server struct {
 // Handler returns the handler for all paths.
 func Handler(source Source, opt Options) http.Handler {
 	opt.Log = cmp.Or(opt.Log, slog.New(slog.DiscardHandler))
+	if opt.HistoryProblem == nil {
+		opt.HistoryProblem = func() string { return "" }
+	}
 	s := &server{opt, source, make(chan struct{}, maxReaders), login.NewGuard(opt.Log)}
 	mux := http.NewServeMux()
 	mux.Handle("GET /{$}", handler(s.showStatus))
@@ -164,7 +171,28 @@ func Handler(source Source, opt Options) http.Handler {
 	}
 
 	// A browser sends its login along with another site's request too.
-	return compress(withHeaders(privatePolicy+noFraming, http.NewCrossOriginProtection().Handler(mux)))
+	protected := http.NewCrossOriginProtection().Handler(mux)
+	return compress(withHeaders(privatePolicy+noFraming, catchPanics(opt.Log, protected)))
+}
+
+// catchPanics answers a request whose handler panics with status 500, and logs the stack.
+func catchPanics(log *slog.Logger, next http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		err := panics.Catch(log, func() error {
+			next.ServeHTTP(w, r)
+			return nil
+		})
+
+		switch hasBegun := w.Header().Get("Content-Type") != ""; {
+		case err == nil:
+		case hasBegun:
+			panic(http.ErrAbortHandler) // the client must not mistake a part for the whole
+		case strings.HasPrefix(r.URL.Path, "/api/"):
+			writeError(w, http.StatusInternalServerError, err.Error())
+		default:
+			http.Error(w, err.Error(), http.StatusInternalServerError)
+		}
+	})
 }
 
 // compress uses only gzip, because an encoder of zstd takes megabytes.
@@ -225,12 +253,15 @@ const (
 // each other, and leave the processor to the monitor.
 var renderTurn sync.Mutex
 
+func executeInTurn(w io.Writer, name string, data any) error {
+	renderTurn.Lock()
+	defer renderTurn.Unlock()
+	return templates().ExecuteTemplate(w, name, data)
+}
+
 func renderTemplate(w http.ResponseWriter, code int, name string, data any) error {
 	var b bytes.Buffer
-	renderTurn.Lock()
-	err := templates().ExecuteTemplate(&b, name, data)
-	renderTurn.Unlock()
-	if err != nil {
+	if err := executeInTurn(&b, name, data); err != nil {
 		return err
 	}
 

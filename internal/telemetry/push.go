@@ -14,6 +14,7 @@ import (
 
 	"github.com/VictoriaMetrics/metrics"
 
+	"mailquorum/internal/panics"
 	"mailquorum/internal/secret"
 	"mailquorum/probes"
 )
@@ -46,7 +47,7 @@ func (m *Metrics) RunPush(ctx context.Context, p Push) {
 		}
 
 		attempt, cancel := context.WithTimeout(ctx, probes.RequestTimeout)
-		err := metrics.PushMetricsExt(attempt, p.URL, write, options)
+		err := panics.Catch(p.Log, func() error { return metrics.PushMetricsExt(attempt, p.URL, write, options) })
 		cancel()
 
 		switch {

@@ -46,3 +46,22 @@ func TestPushActsLikeAScrape(t *testing.T) {
 		}
 	}
 }
+
+func TestAPushOutlastsAPanic(t *testing.T) {
+	ctx, cancel := context.WithCancel(t.Context())
+	server := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { cancel() }))
+	defer server.Close()
+
+	m, calls := NewMetrics("test"), 0
+	m.AddCollector(func(SetGauge) {
+		if calls++; calls == 1 {
+			panic("planted")
+		}
+	})
+
+	var log strings.Builder
+	m.RunPush(ctx, Push{URL: server.URL, Every: time.Millisecond, Log: slog.New(slog.NewTextHandler(&log, nil))})
+	if !strings.Contains(log.String(), "panic=planted") {
+		t.Errorf("the log lacks the panic:\n%s", &log)
+	}
+}

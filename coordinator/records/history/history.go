@@ -17,6 +17,7 @@ import (
 
 	"mailquorum/coordinator/records/downtime"
 	"mailquorum/internal/cluster/canarysync"
+	"mailquorum/internal/panics"
 	"mailquorum/internal/roster"
 	"mailquorum/internal/sqlite"
 	"mailquorum/probes"
@@ -72,6 +73,8 @@ CREATE TABLE record (name TEXT PRIMARY KEY, rank BLOB NOT NULL, crc INTEGER NOT 
 type History struct {
 	backend
 	rowsPerInsert int // PostgreSQL pays per statement, SQLite per placeholder
+
+	log *slog.Logger // only of a file
 }
 
 // backend is SQLite or PostgreSQL. Both run the same queries.
@@ -114,7 +117,18 @@ func newInFile(file *sqlite.Database, log *slog.Logger) *History {
 	if err := file.CorruptionError(); err != nil {
 		log.Error("the history was damaged: copying the agents' journals again", "err", err)
 	}
-	return &History{backend: file, rowsPerInsert: 8}
+	return &History{backend: file, rowsPerInsert: 8, log: log}
+}
+
+// Write runs fn in a transaction, and returns once its changes are on disk. A file runs fn in another goroutine, where
+// the caller cannot catch a panic. Write therefore rolls back, and returns panics.ErrBug.
+func (h *History) Write(fn func(*sql.Tx) error) error {
+	if _, isFile := h.backend.(*sqlite.Database); !isFile {
+		return h.backend.Write(fn)
+	}
+	return h.backend.Write(func(tx *sql.Tx) error {
+		return panics.Catch(h.log, func() error { return fn(tx) })
+	})
 }
 
 // file returns the SQLite file that holds the history, unless PostgreSQL does.

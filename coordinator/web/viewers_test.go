@@ -1,0 +1,72 @@
+package web
+
+import (
+	"log/slog"
+	"net/http"
+	"strings"
+	"testing"
+	"time"
+
+	"mailquorum/internal/api"
+)
+
+// hooked is a Source and Reports that calls a function in each reading.
+type hooked struct {
+	fixed
+	Reports
+	hook func()
+}
+
+func (h hooked) DomainOverview(domain string) api.Status {
+	h.hook()
+	return h.fixed.DomainOverview(domain)
+}
+
+func (h hooked) SLA(api.Period, string) ([]api.SLA, error) {
+	h.hook()
+	return nil, nil
+}
+
+func TestAPanicIsOnlyItsPagesError(t *testing.T) {
+	var log strings.Builder
+	hasBug := true
+	source := hooked{fixed: domainOutage(2), hook: func() {
+		if hasBug {
+			panic("planted")
+		}
+	}}
+	opt := optionsOf(source.fixed)
+	opt.Reports, opt.Log = source, slog.New(slog.NewTextHandler(&log, nil))
+
+	month := time.Now().Format("2006-01")
+	for path, h := range map[string]http.Handler{
+		"/?domain=d0.test":              Handler(source, opt),
+		"/api/v1/status?domain=d0.test": Handler(source, opt),
+		"/sla/" + month:                 Handler(source, opt),
+		"/domains/d0.test/":             PublicHandler(source, opt),
+		"/domains/d0.test/sla/" + month: PublicHandler(source, opt),
+	} {
+		hasBug = true
+		log.Reset()
+		for range 20 { // that would use up all turns
+			code, body, _ := get(t, h, path)
+			wantEqual(t, "status of "+path, code, http.StatusInternalServerError)
+			wantTexts(t, path, body, []string{"a bug in mailquorum"}, "planted")
+		}
+		wantTexts(t, "log of "+path, log.String(), []string{"panic=planted", "viewers_test.go"})
+
+		hasBug = false
+		code, _, _ := get(t, h, path)
+		wantEqual(t, "next status of "+path, code, http.StatusOK)
+	}
+}
+
+func TestThePagesSayWhatIsWrongWithTheHistory(t *testing.T) {
+	f := domainOutage(2)
+	h := Handler(f, Options{HistoryProblem: func() string { return "The history is broken." }})
+	for _, path := range []string{"/", "/?domain=d0.test", "/incidents/" + f.status.Incidents[0].ID} {
+		_, page, _ := get(t, h, path)
+		wantTexts(t, path, page, []string{"The history is broken."})
+	}
+	wantTexts(t, "the public view", readAll(t, h, "/public/"), nil, "broken")
+}
