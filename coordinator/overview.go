@@ -17,6 +17,7 @@ import (
 	"mailquorum/internal/decision/vote"
 	"mailquorum/internal/instant"
 	"mailquorum/internal/roster"
+	"mailquorum/internal/wording"
 	"mailquorum/probes"
 )
 
@@ -63,6 +64,9 @@ func (o *overviewCaches) prepare(log *slog.Logger) {
 // DescribeHistoryProblem tells the reader of a page why it may lack parts of the history, or returns "". It does not
 // block.
 func (c *Coordinator) DescribeHistoryProblem() string {
+	if c.usesDamagedHistory() {
+		return wording.DescribeDamagedHistory(c.node.Name)
+	}
 	if c.overview.bugs.hasRecentBug() {
 		return "A bug in mailquorum has just stopped a reading of the history, so test messages or figures may be " +
 			"missing. Alerts are not affected. This host's log has the details."

@@ -114,7 +114,8 @@ func Run(ctx context.Context, o Options) error {
 	defer log.close()
 
 	s := &supervisor{Options: o, planner: planner, newLogger: log.newLogger, run: process.runNode}
-	return errors.Join(s.serve(ctx), process.close())
+	err := s.serve(ctx)
+	return errors.Join(err, process.close(s.log))
 }
 
 // supervisor runs a node, and restarts it within the process for each reload.

@@ -183,8 +183,12 @@ func (p *process) assemble(ctx context.Context, a *assembly) error {
 
 	a.Node.HandleHealth(a.mux)
 	a.mux.HandleFunc("GET "+RegionsPath, func(w http.ResponseWriter, _ *http.Request) {
+		regions := setup.DescribeRegions(a.Node)
+		own := &regions[a.Node.Roster.NodeIndex(a.Node.Name)]
+		own.IsHistoryDamaged = a.History != nil && a.History.HasShownDamage() // that may be newer than its last report
+
 		w.Header().Set("Content-Type", "application/json")
-		_ = json.NewEncoder(w).Encode(setup.DescribeRegions(a.Node)) // the client has gone
+		_ = json.NewEncoder(w).Encode(regions) // the client has gone
 	})
 	a.Handler = a.mux
 
@@ -269,7 +273,7 @@ func (p *process) openJournal(log *slog.Logger) (err error) {
 	return nil
 }
 
-func (p *process) close() (err error) {
+func (p *process) close(log *slog.Logger) (err error) {
 	p.port.close()
 	p.publicPort.close()
 	if p.journal != nil {
@@ -277,6 +281,10 @@ func (p *process) close() (err error) {
 	}
 	if p.store != nil {
 		err = errors.Join(err, p.store.Close())
+	}
+	if p.history != nil && p.history.HasShownDamage() { // the short check at the next start may not get to the damage
+		_, failure := p.openHistoryFile(log)
+		err = errors.Join(err, failure)
 	}
 	p.closeHistoryFile()
 	return err

@@ -216,6 +216,39 @@ func TestAReloadOpensTheHistoryOnlyIfItWasReplaced(t *testing.T) {
 	})
 }
 
+// meetDamage has a query meet damage in the history.
+func (s *site) meetDamage() {
+	path := s.Host.StatePath(historyFile)
+	sound := must(os.ReadFile(path))
+	must(0, os.WriteFile(path, bytes.Repeat([]byte{0xaa}, len(sound)), 0o600))
+	h := s.current().History
+	h.DB().SetMaxIdleConns(0) // empties the caches
+	if _, _, err := h.Mark("eu"); err == nil || !strings.Contains(err.Error(), "Reload mailquorum on this host") {
+		s.Errorf("the error does not say what to do: %v", err)
+	}
+	must(0, os.WriteFile(path, sound, 0o600)) // a check finds nothing, as in a file that is too large for it
+}
+
+func TestDamageIsToldAndOutlastsARestart(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newSite(t, titledFile("first"))
+		must(0, s.start()())
+		stop := s.start()
+
+		s.meetDamage()
+		const told = "The history on the monitor host eu is damaged"
+		s.wantAlert("/", told)
+		s.wantAlert(RegionsPath, `"history_damaged":true`)
+		advance(t, 30)
+		if !strings.Contains(s.log.String(), told) {
+			t.Errorf("no ticket was opened:\n%s", s.log.String())
+		}
+
+		must(0, stop())
+		must(os.Stat(s.Host.StatePath(historyFile + ".damaged")))
+	})
+}
+
 // A write that meets damage restarts the node. But the copying of a journal begins with a query, and gets no further.
 func TestAReloadReplacesAHistoryThatHasShownDamage(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
@@ -223,15 +256,7 @@ func TestAReloadReplacesAHistoryThatHasShownDamage(t *testing.T) {
 		must(0, s.start()()) // the stop moves all rows from the write-ahead log into the file
 		defer s.start()()
 
-		path := s.Host.StatePath(historyFile)
-		sound := must(os.ReadFile(path))
-		must(0, os.WriteFile(path, bytes.Repeat([]byte{0xaa}, len(sound)), 0o600))
-		h := s.current().History
-		h.DB().SetMaxIdleConns(0) // empties the caches
-		if _, _, err := h.Mark("eu"); err == nil || !strings.Contains(err.Error(), "Reload mailquorum on this host") {
-			t.Errorf("the error does not say what to do: %v", err)
-		}
-		must(0, os.WriteFile(path, sound, 0o600)) // a check finds nothing, as in a file that is too large for it
+		s.meetDamage()
 
 		s.reload(titledFile("second"))
 		s.wantAlert("/metrics", "\nmailquorum_database_damaged 1\n")

@@ -130,9 +130,12 @@ func (d *Database) keepDamage(err error) bool {
 	return true
 }
 
+// HasShownDamage reports whether a query or a write has met damage since the file was opened. It does not block.
+func (d *Database) HasShownDamage() bool { return d.damage.Load() != nil }
+
 // MustReopen reports whether the file has shown damage since it was opened, or has been removed or replaced.
 func (d *Database) MustReopen() bool {
-	return d.damage.Load() != nil || errors.Is(d.checkInPlace(), ErrDisplaced)
+	return d.HasShownDamage() || errors.Is(d.checkInPlace(), ErrDisplaced)
 }
 
 // Reopen closes the database and opens its path again, like OpenOrDefer. A file that has shown damage is replaced

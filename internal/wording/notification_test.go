@@ -73,7 +73,7 @@ func sampleNotifications(domain, host, company string) []Notification {
 		trouble.CannotTestAlert(Untestable{Needed: 2, Regions: 3, CannotReceive: true}),
 		Abandoned(), StillOpen(in),
 		HostSilent(host, "connection refused", 2), HostCutOff(host,
-			[]string{"eu-west", "us-east"}), KeyUsedTwice(host), DiskFailing(host),
+			[]string{"eu-west", "us-east"}), KeyUsedTwice(host), DiskFailing(host), HistoryDamaged(host),
 		HostSlow(host, "the mailbox inside takes 45 s to read"), PortClosed(host,
 			"no outbound test message has ever arrived there", ""),
 		CannotDelete("inside", host, "folder INBOX: delete: NO [NOPERM] Permission denied"),

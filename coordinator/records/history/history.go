@@ -154,6 +154,12 @@ func (h *History) DamageError() error {
 	return nil
 }
 
+// HasShownDamage reports whether the file in use has shown damage, so that Refresh would replace it. It does not block.
+func (h *History) HasShownDamage() bool {
+	file, ok := h.file()
+	return ok && file.HasShownDamage()
+}
+
 // Writable returns the last known reason why the file cannot be written, or nil.
 func (h *History) Writable() error {
 	if j, ok := h.file(); ok {

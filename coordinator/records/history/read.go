@@ -28,9 +28,10 @@ func (h *History) FindCanary(id probes.ID) (c probes.Canary, ok bool, err error)
 	if errors.Is(err, sql.ErrNoRows) {
 		return c, false, nil
 	}
-	if err == nil {
-		c, err = decodeEntry(id[:], raw, crc)
+	if err != nil {
+		return c, false, h.noteDamage(err)
 	}
+	c, err = decodeEntry(id[:], raw, crc)
 	return c, err == nil, err
 }
 
@@ -56,7 +57,7 @@ func (h *History) ReadAll(from, to time.Time, f func(Row)) (damaged int, err err
 	const nextService = `SELECT coalesce(min(service), '') FROM canary WHERE service > $1` // DISTINCT would read all rows
 	for service := ""; ; {
 		if err := h.DB().QueryRow(nextService, service).Scan(&service); err != nil || service == "" {
-			return damaged, err
+			return damaged, h.noteDamage(err)
 		}
 
 		n, err := h.readRows(inPeriod, service, from, to, f)
@@ -218,7 +219,8 @@ func (h *History) noteDamage(err error) error {
 	if file, ok := h.file(); !ok || !file.NoteDamage(err) {
 		return err
 	}
-	return fmt.Errorf("%w. Reload mailquorum on this host, so that it puts history.db aside and starts a new one", err)
+	return fmt.Errorf("%w. Reload mailquorum on this host, so that it puts history.db aside and starts an empty one. "+
+		"A single host needs its backup to get its past back: see \"Backup and restore\" in the runbook", err)
 }
 
 // forEachRow runs a query. For each row it scans into columns and calls f.

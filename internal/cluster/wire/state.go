@@ -38,7 +38,11 @@ type NodeState struct {
 
 	HasTwin bool `cbor:"14,keyasint,omitempty"` // see Board.HasTwin
 
-	HasDamagedFile bool `cbor:"30,keyasint,omitempty"` // a damaged database was replaced, and is still on its disk
+	HasDamagedFile bool `cbor:"30,keyasint,omitempty"` // a damaged database is on its disk
+
+	// IsHistoryDamaged says that such a database is the history, and has not been replaced yet. Release 0.7.0 ignores it,
+	// and keeps the ticket open for HasDamagedFile.
+	IsHistoryDamaged bool `cbor:"33,keyasint,omitempty"`
 
 	IsPostgresAway bool `cbor:"31,keyasint,omitempty"` // it cannot save its history in PostgreSQL
 
