@@ -74,7 +74,7 @@ func (s *server) apiEndpoints() []endpoint {
 		about:  "This coordinator's current view",
 		query:  map[string]string{"domain": "only this domain or single route, with its part of the incidents and silences"},
 		answer: api.Status{},
-		handle: s.getStatus,
+		handle: s.pages.limit(s.getStatus),
 	}, {
 		method: "GET",
 		path:   "/api/v1/incidents",
@@ -118,21 +118,21 @@ func (s *server) apiEndpoints() []endpoint {
 		about:  "What went wrong in an incident, and whether mail was lost",
 		query:  map[string]string{"domain": onlyDomain},
 		answer: api.Report{},
-		handle: s.limitConcurrency(s.getReport),
+		handle: s.readers.limit(s.getReport),
 	}, {
 		method: "GET",
 		path:   "/api/v1/sla/{month}",
 		about:  "The SLA accounts of a month (2026-11), or of each month of a quarter (2026-Q4) or a year (2026)",
 		query:  map[string]string{"domain": onlyDomain},
 		answer: []api.SLA{},
-		handle: s.limitConcurrency(s.getSLA),
+		handle: s.readers.limit(s.getSLA),
 	}, {
 		method: "GET",
 		path:   "/api/v1/canaries/{id...}",
 		about:  "An incident's test messages with their addresses, times, Message-IDs and queue IDs",
 		query:  map[string]string{"domain": onlyDomain},
 		media:  "text/csv",
-		handle: s.limitConcurrency(s.getCanaries),
+		handle: s.readers.limit(s.getCanaries),
 	}, {
 		method: "GET",
 		path:   "/api/v1/support/{id...}",
@@ -142,14 +142,14 @@ func (s *server) apiEndpoints() []endpoint {
 			"provider": "its name in the configuration; default: the one to call first",
 		},
 		media:  "text/plain",
-		handle: s.limitConcurrency(s.getSupportCase),
+		handle: s.readers.limit(s.getSupportCase),
 	}, {
 		method: "GET",
 		path:   "/api/v1/bug-report",
 		about:  "The archive for a bug report, with placeholders instead of names",
 		query:  map[string]string{"since": "how far back it goes, such as 2h; required"},
 		media:  "application/zip",
-		handle: s.limitConcurrency(s.getBugReport),
+		handle: s.readers.limit(s.getBugReport),
 	}}...)
 }
 
@@ -280,19 +280,6 @@ func (s *server) getDrill(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	return writeJSON(w, r, results)
-}
-
-// limitConcurrency makes a request wait for a slot, because it reads much of the history.
-func (s *server) limitConcurrency(next handler) handler {
-	return func(w http.ResponseWriter, r *http.Request) error {
-		select {
-		case s.slots <- struct{}{}:
-			defer func() { <-s.slots }()
-			return next(w, r)
-		case <-r.Context().Done():
-			return r.Context().Err()
-		}
-	}
 }
 
 // volatileFields matches the lines of a response that change even when nothing has happened.

@@ -3,6 +3,7 @@ package web
 import (
 	"bytes"
 	"cmp"
+	"context"
 	"crypto/sha256"
 	"errors"
 	"fmt"
@@ -35,6 +36,8 @@ const (
 	maxDocuments = 512
 )
 
+const notAvailable = "the status is not available: try again in a minute"
+
 // PublicHandler serves only the public views: the view of all domains at /, and each domain's at /domains/NAME/.
 // Its links are relative, so a proxy may put it, or one domain's view, under any path. Unlike the public view of
 // Handler, other sites may frame and fetch it.
@@ -54,20 +57,28 @@ type publicServer struct {
 	source  Source
 	caching string // "public" if a proxy may keep the documents, and otherwise "private"
 
-	style         document // the company's stylesheet
+	style         *document // the company's stylesheet
 	styleWarnings rate.Sometimes
 
 	mu        sync.Mutex
 	documents *simplelru.LRU[[3]string, *document] // by pattern, domain and variant
 
-	slaTurn sync.Mutex // one report at a time reads the history
+	views, reports, styles documentKind
+}
+
+// documentKind says how old some documents may be, and how many of them are rendered at a time.
+type documentKind struct {
+	maxAge time.Duration
+	turns  turns
 }
 
 // document is the newest rendering of one response.
 type document struct {
-	mu   sync.Mutex
+	lock turns // capacity 1
 	last *rendering
 }
+
+func newDocument() *document { return &document{lock: make(turns, 1)} }
 
 // rendering never changes.
 type rendering struct {
@@ -78,7 +89,15 @@ type rendering struct {
 }
 
 func newPublicMux(source Source, opt Options, caching string) *http.ServeMux {
-	s := &publicServer{Options: opt, source: source, caching: caching}
+	s := &publicServer{
+		Options: opt,
+		source:  source,
+		caching: caching,
+		style:   newDocument(),
+		views:   documentKind{viewMaxAge, make(turns, maxViews)},
+		reports: documentKind{slaMaxAge, make(turns, 1)},
+		styles:  documentKind{viewMaxAge, make(turns, 1)},
+	}
 	s.styleWarnings.Interval = time.Hour
 	s.documents, _ = simplelru.NewLRU[[3]string, *document](maxDocuments, nil) // fails only for a size below 1
 
@@ -118,7 +137,7 @@ func writePage(w io.Writer, v publicView) error {
 
 func (s *publicServer) serveView(mediaType string, write func(io.Writer, publicView) error) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
-		s.serve(w, r, "", mediaType, viewMaxAge, func(w io.Writer) error {
+		s.serve(w, r, "", mediaType, s.views, func(w io.Writer) error {
 			v, err := newPublicView(s.source, s.Options, r.PathValue("domain"))
 			if err != nil {
 				return err
@@ -130,7 +149,7 @@ func (s *publicServer) serveView(mediaType string, write func(io.Writer, publicV
 
 // serveStyle serves the company's stylesheet, which is empty if there is none.
 func (s *publicServer) serveStyle(w http.ResponseWriter, r *http.Request) {
-	d := s.style.read(viewMaxAge, func(w io.Writer) error {
+	d, err := s.style.read(r.Context(), s.styles, func(w io.Writer) error {
 		if s.ReadStyle == nil {
 			return nil
 		}
@@ -142,6 +161,10 @@ func (s *publicServer) serveStyle(w http.ResponseWriter, r *http.Request) {
 		_, err = w.Write(css)
 		return err
 	})
+	if err != nil {
+		http.Error(w, notAvailable, http.StatusServiceUnavailable)
+		return
+	}
 
 	w.Header().Set("Cache-Control", "no-cache")
 	d.send(w, r, cssType)
@@ -157,10 +180,7 @@ func (s *publicServer) serveSLA(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 
-	s.serve(w, r, fmt.Sprint(period), htmlType, slaMaxAge, func(w io.Writer) error {
-		s.slaTurn.Lock()
-		defer s.slaTurn.Unlock()
-
+	s.serve(w, r, fmt.Sprint(period), htmlType, s.reports, func(w io.Writer) error {
 		st := s.source.DomainOverview(domain)
 		a := audience{status: st, about: s.Services, domain: domain}
 		titles := map[string]string{}
@@ -176,9 +196,9 @@ func (s *publicServer) serveSLA(w http.ResponseWriter, r *http.Request) {
 	})
 }
 
-// serve sends the document of a request's pattern, domain and variant. It renders one that is older than maxAge.
+// serve sends the document of a request's pattern, domain and variant. It renders one that is too old.
 func (s *publicServer) serve(
-	w http.ResponseWriter, r *http.Request, variant, mediaType string, maxAge time.Duration, write func(io.Writer) error,
+	w http.ResponseWriter, r *http.Request, variant, mediaType string, kind documentKind, write func(io.Writer) error,
 ) {
 	domain := r.PathValue("domain")
 	if domain != "" && !s.hasDomain(domain) { // made-up names must not evict the documents
@@ -186,14 +206,14 @@ func (s *publicServer) serve(
 		return
 	}
 
-	d := s.findDocument([3]string{r.Pattern, domain, variant}).read(maxAge, write)
+	d, err := s.findDocument([3]string{r.Pattern, domain, variant}).read(r.Context(), kind, write)
 	switch {
-	case errors.Is(d.err, api.ErrNotFound):
+	case errors.Is(err, api.ErrNotFound):
 		http.NotFound(w, r)
-	case d.err != nil:
-		http.Error(w, "the status is not available: try again in a minute", http.StatusServiceUnavailable)
+	case err != nil:
+		http.Error(w, notAvailable, http.StatusServiceUnavailable)
 	default:
-		w.Header().Set("Cache-Control", s.caching+", max-age=0, s-maxage="+strconv.Itoa(int(maxAge.Seconds())))
+		w.Header().Set("Cache-Control", s.caching+", max-age=0, s-maxage="+strconv.Itoa(int(kind.maxAge.Seconds())))
 		d.send(w, r, mediaType)
 	}
 }
@@ -213,24 +233,35 @@ func (s *publicServer) findDocument(key [3]string) *document {
 
 	d, ok := s.documents.Get(key)
 	if !ok {
-		d = &document{}
+		d = newDocument()
 		s.documents.Add(key, d)
 	}
 	return d
 }
 
-// read returns a rendering that is younger than maxAge. A failure is kept for viewMaxAge at most.
-func (d *document) read(maxAge time.Duration, write func(io.Writer) error) *rendering {
-	d.mu.Lock()
-	defer d.mu.Unlock()
+// read returns a rendering that is young enough, or its error. A failure is kept for viewMaxAge at most. If ctx ends
+// before the rendering has begun, read returns that error, and leaves the work to the next reader.
+func (d *document) read(ctx context.Context, kind documentKind, write func(io.Writer) error) (r *rendering, err error) {
+	err = d.lock.take(ctx, func() error {
+		if d.isYoungerThan(kind.maxAge) {
+			r = d.last
+			return r.err
+		}
 
+		return kind.turns.take(ctx, func() error {
+			r = render(write)
+			d.last = r
+			return r.err
+		})
+	})
+	return r, err
+}
+
+func (d *document) isYoungerThan(maxAge time.Duration) bool {
 	if d.last != nil && d.last.err != nil {
 		maxAge = viewMaxAge
 	}
-	if d.last == nil || time.Since(d.last.at) >= maxAge {
-		d.last = render(write)
-	}
-	return d.last
+	return d.last != nil && time.Since(d.last.at) < maxAge
 }
 
 func render(write func(io.Writer) error) *rendering {

@@ -1,10 +1,16 @@
 package web
 
 import (
+	"context"
+	"fmt"
 	"log/slog"
 	"net/http"
+	"net/http/httptest"
 	"strings"
+	"sync"
+	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"mailquorum/internal/api"
@@ -69,4 +75,50 @@ func TestThePagesSayWhatIsWrongWithTheHistory(t *testing.T) {
 		wantTexts(t, path, page, []string{"The history is broken."})
 	}
 	wantTexts(t, "the public view", readAll(t, h, "/public/"), nil, "broken")
+}
+
+// A stranger can ask for more documents than the cache holds, or for one many times, and hang up.
+func TestRequestsDoNotWaitAfterTheirReadersHaveGone(t *testing.T) {
+	for path, limit := range map[string]int{
+		"/public/domains/d%d.test/sla/2000-01": 1,
+		"/public/domains/d%d.test/":            maxViews,
+		"/?domain=d%d.test":                    maxPages,
+		"/api/v1/status?domain=d%d.test":       maxPages,
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			const domains = 40
+			answered := make(chan struct{})
+			source := hooked{fixed: domainOutage(domains), hook: func() { <-answered }}
+			opt := optionsOf(source.fixed)
+			opt.Reports = source
+			h := Handler(source, opt)
+
+			var open atomic.Int64
+			ctx, hangUp := context.WithCancel(t.Context())
+			for i := range 5 * domains {
+				open.Add(1)
+				go func() {
+					defer open.Add(-1)
+					h.ServeHTTP(httptest.NewRecorder(), httptest.NewRequestWithContext(ctx, "GET", fmt.Sprintf(path, i%domains), nil))
+				}()
+			}
+			synctest.Wait()
+
+			var patient sync.WaitGroup
+			for i := range domains {
+				patient.Go(func() {
+					code, _, _ := get(t, h, fmt.Sprintf(path, i))
+					wantEqual(t, "status for a reader of "+path+" who stays", code, http.StatusOK)
+				})
+			}
+			synctest.Wait()
+
+			hangUp()
+			synctest.Wait()
+			wantEqual(t, "requests for "+path+" that outlast their readers", int(open.Load()), limit)
+
+			close(answered)
+			patient.Wait()
+		})
+	}
 }

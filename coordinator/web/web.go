@@ -121,14 +121,11 @@ var templates = sync.OnceValue(func() *template.Template {
 	return template.Must(template.New("").Funcs(templateFuncs).ParseFS(files, "templates/*"))
 })
 
-// maxReaders limits the requests that read the history at the same time.
-const maxReaders = 2
-
 type server struct {
 	Options
-	source Source
-	slots  chan struct{} // capacity maxReaders
-	guard  *login.Guard  // of the token
+	source         Source
+	readers, pages turns
+	guard          *login.Guard // of the token
 }
 
 // Handler returns the handler for all paths.
@@ -137,14 +134,14 @@ func Handler(source Source, opt Options) http.Handler {
 	if opt.HistoryProblem == nil {
 		opt.HistoryProblem = func() string { return "" }
 	}
-	s := &server{opt, source, make(chan struct{}, maxReaders), login.NewGuard(opt.Log)}
+	s := &server{opt, source, make(turns, maxReaders), make(turns, maxPages), login.NewGuard(opt.Log)}
 	mux := http.NewServeMux()
-	mux.Handle("GET /{$}", handler(s.showStatus))
-	mux.Handle("GET /incidents/{id...}", handler(s.showIncident))
-	mux.Handle("GET /messages/{service}/{sent}/{id}", handler(s.showMessage))
-	mux.Handle("GET /act/{id...}", handler(s.showForms))
+	mux.Handle("GET /{$}", s.pages.limit(s.showStatus))
+	mux.Handle("GET /incidents/{id...}", s.pages.limit(s.showIncident))
+	mux.Handle("GET /messages/{service}/{sent}/{id}", s.pages.limit(s.showMessage))
+	mux.Handle("GET /act/{id...}", s.pages.limit(s.showForms))
 	mux.Handle("POST /act/{id...}", handler(s.postForm))
-	mux.Handle("GET /runbook", handler(s.showRunbook))
+	mux.Handle("GET /runbook", s.pages.limit(s.showRunbook))
 	mux.HandleFunc("GET /static/{file}", serveStatic)
 
 	opt.PublicURL = cmp.Or(opt.PublicURL, opt.Root+"/public/")
@@ -154,9 +151,9 @@ func Handler(source Source, opt Options) http.Handler {
 	mux.HandleFunc("GET /public", func(w http.ResponseWriter, _ *http.Request) { redirect(w, "public/") })
 
 	if s.Reports != nil {
-		mux.Handle("GET /reports/{id...}", s.limitConcurrency(s.showReport))
-		mux.Handle("GET /support/{id...}", s.limitConcurrency(s.showSupportCase))
-		mux.Handle("GET /sla/{month}", s.limitConcurrency(s.showSLA))
+		mux.Handle("GET /reports/{id...}", s.readers.limit(s.showReport))
+		mux.Handle("GET /support/{id...}", s.readers.limit(s.showSupportCase))
+		mux.Handle("GET /sla/{month}", s.readers.limit(s.showSLA))
 		mux.Handle("GET /paper.css", serveCSS(report.StyleSheet()))
 	}
 

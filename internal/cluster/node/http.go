@@ -48,6 +48,7 @@ func startHTTP(h http.Handler, log *slog.Logger, serve func(*http.Server) error)
 		IdleTimeout:       time.Minute,
 		MaxHeaderBytes:    16 << 10,
 		ErrorLog:          stdlog.New(newErrorLog(log), "", 0),
+		ConnContext:       conns.newContext,
 		ConnState:         conns.trackState,
 		Protocols:         new(http.Protocols),
 	}
@@ -176,7 +177,8 @@ func maxConnections() int {
 // one that has been idle longest, so an attacker cannot lock others out by holding connections. If all
 // are busy, it waits for their graces, so that a crowd queues and does not cut itself off.
 type connections struct {
-	limit int
+	limit   int
+	cancels sync.Map // from each net.Conn to the context.CancelFunc of its requests
 
 	mu   sync.Mutex
 	open []connection // longest unchanged first
@@ -200,6 +202,20 @@ func graceOf(conn net.Conn, state http.ConnState) time.Duration {
 	return graces[state]
 }
 
+// newContext is the server's ConnContext hook. The server does not notice that a client has gone if that has sent more
+// than was read. Its requests therefore end with the eviction, or any number of them could wait for their turns.
+func (c *connections) newContext(ctx context.Context, conn net.Conn) context.Context {
+	ctx, cancel := context.WithCancel(ctx)
+	c.cancels.Store(conn, cancel)
+	return ctx
+}
+
+func (c *connections) cancelRequests(conn net.Conn) {
+	if cancel, ok := c.cancels.LoadAndDelete(conn); ok {
+		cancel.(context.CancelFunc)()
+	}
+}
+
 // trackState is the server's ConnState hook. The server accepts no further connection while it waits for a new one.
 func (c *connections) trackState(conn net.Conn, state http.ConnState) {
 	for state == http.StateNew && !c.makeRoom() {
@@ -213,7 +229,9 @@ func (c *connections) trackState(conn net.Conn, state http.ConnState) {
 	} else if state != http.StateNew {
 		return // already evicted
 	}
-	if state != http.StateClosed && state != http.StateHijacked {
+	if state == http.StateClosed || state == http.StateHijacked {
+		c.cancelRequests(conn)
+	} else {
 		c.open = append(c.open, connection{conn, time.Now().Add(graceOf(conn, state))})
 	}
 }
@@ -230,6 +248,7 @@ func (c *connections) makeRoom() bool {
 	i := slices.IndexFunc(c.open, func(o connection) bool { return !now.Before(o.spared) })
 	if i >= 0 {
 		c.open[i].Close()
+		c.cancelRequests(c.open[i].Conn)
 		c.open = slices.Delete(c.open, i, i+1)
 	}
 	return i >= 0

@@ -10,12 +10,14 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"mailquorum/internal/roster"
 	"mailquorum/internal/testing/wiretest"
+	"mailquorum/tests/fake/memnet"
 )
 
 // TestIdleConnectionsKeepNobodyOut: 4,200 idle connections once took every file descriptor of a coordinator, which could then neither
@@ -140,6 +142,41 @@ func TestCrowdQueuesAtTheLimit(t *testing.T) {
 		c.trackState(third, http.StateActive)
 		if connect(); isOpen(first) || !isOpen(third) {
 			t.Error("want the slowest reader evicted")
+		}
+	})
+}
+
+// The server does not watch a connection whose request has a body that nobody has read.
+func TestNoMoreRequestsWaitThanThereAreConnections(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		network := memnet.NewNetwork()
+		l, err := network.Listen("monitor.test:80")
+		if err != nil {
+			t.Fatal(err)
+		}
+
+		var waiting atomic.Int64
+		defer StartHTTP(l, http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+			waiting.Add(1)
+			defer waiting.Add(-1)
+			select {
+			case <-r.Context().Done():
+			case <-t.Context().Done():
+			}
+		}), slog.New(slog.DiscardHandler))()
+		t.Cleanup(func() { time.Sleep(time.Minute) }) // the server lingers before it closes a connection
+
+		for range 2 * maxConnections() {
+			conn, err := network.Dial("stranger.test")(t.Context(), "tcp", "monitor.test:80")
+			if err != nil {
+				t.Fatal(err)
+			}
+			fmt.Fprint(conn, "GET / HTTP/1.1\r\nHost: test\r\nContent-Length: 1\r\n\r\n")
+			time.Sleep(time.Second)
+			conn.Close()
+		}
+		if n := int(waiting.Load()); n == 0 || n > maxConnections() {
+			t.Errorf("%d requests wait, want 1 to %d", n, maxConnections())
 		}
 	})
 }
