@@ -20,8 +20,6 @@ type audience struct {
 	days    map[string][]api.Day // by service; may be nil
 }
 
-func (a audience) titleOf(service string) string { return cmp.Or(a.about[service].Title, service) }
-
 // titleOfDomain returns a domain's or a single route's title, or else its name.
 func (a audience) titleOfDomain(d api.Domain) string {
 	info := a.about[d.Services[0].Name]

@@ -181,11 +181,11 @@ func (s *publicServer) serveSLA(w http.ResponseWriter, r *http.Request) {
 	}
 
 	s.serve(w, r, fmt.Sprint(period), htmlType, s.reports, func(w io.Writer) error {
-		st := s.source.DomainOverview(domain)
-		a := audience{status: st, about: s.Services, domain: domain}
 		titles := map[string]string{}
-		for _, v := range st.Services {
-			titles[v.Name] = a.titleOf(v.Name)
+		for service, info := range s.Services {
+			if cmp.Or(info.DomainName, service) == domain {
+				titles[service] = cmp.Or(info.Title, service)
+			}
 		}
 
 		accounts, err := s.Reports.SLA(period, domain)
