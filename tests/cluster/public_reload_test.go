@@ -78,3 +78,21 @@ func TestApplyDoesNotShowInPublic(t *testing.T) {
 		}
 	})
 }
+
+func TestAReloadOfOneHostDoesNotShowInPublic(t *testing.T) {
+	onOneHost(t, publicPort+File, func(b *bubble, h *Host) {
+		time.Sleep(10 * time.Minute)
+		before, old := b.readPublicStates(Domain), h.Parts().Coordinator
+
+		b.must(h.RequestReload())
+		for range 90 {
+			time.Sleep(time.Second)
+			if got := b.readPublicStates(Domain); got != before {
+				b.Fatalf("the public reads %s, want %s", got, before)
+			}
+		}
+		if h.Parts().Coordinator == old {
+			b.Error("the host has not reloaded")
+		}
+	})
+}
