@@ -255,14 +255,18 @@ func worstDays(services [][]api.Day) (worst []api.Day) {
 	return worst
 }
 
-// lowestUptime returns the uptime of the service that has the lowest, and the time that it is a share of. It leaves out
-// those that were monitored for less than least, because a few minutes would decide their uptime.
+// lowestUptime returns the uptime of the service that has the lowest, and the time that it is a share of. It returns
+// nothing until one of them was monitored for the time least, because a few minutes would decide the uptime.
 func lowestUptime(services [][]api.Day, least time.Duration) (uptime, monitored string) {
+	if !slices.ContainsFunc(services, func(days []api.Day) bool { return api.UptimeOf(days).Watched >= least }) {
+		return "", ""
+	}
+
 	lowest := math.Inf(1)
 	for _, days := range services {
 		u := api.UptimeOf(days)
-		share, _ := u.Percent()
-		if u.Watched < least || share >= lowest {
+		share, isKnown := u.Percent()
+		if !isKnown || share >= lowest {
 			continue
 		}
 

@@ -14,8 +14,8 @@
 //   - Mail is degraded while some of it is late or fails in most regions (share.go).
 //   - It is up as long as canaries keep arriving, and unknown otherwise.
 //
-// The same rules apply to all canaries of a group of like domains, which inherit the result. [Assign] then adds the
-// incidents, and whom they suspect.
+// The same rules apply to all canaries of a group of like domains, each of which inherits the result from its own first
+// arrival on. [Assign] then adds the incidents, and whom they suspect.
 package downtime
 
 import (
@@ -28,7 +28,7 @@ import (
 
 // RuleVersion numbers the rules of Measure. Raise it with each change of their results: coordinators then drop the
 // spans that they have saved, and measure the past anew.
-const RuleVersion = 3
+const RuleVersion = 4
 
 // State is what is known of a service's mail at some time.
 type State uint8
@@ -67,6 +67,9 @@ type Input struct {
 	// Lanes has the canaries of each service of one group of domains, at least from Margin before From to Margin after To.
 	Lanes map[string][]Lane
 
+	// IsEstablished is set for the services that were already in the configuration at Margin before From.
+	IsEstablished map[string]bool
+
 	From, To time.Time
 	Now      time.Time // nothing is known of later times
 }
@@ -89,13 +92,16 @@ func Measure(in Input) map[string][]Span {
 	}
 
 	var group findings
-	if working := withoutSetups(byService); len(working) > 1 {
+	working := withoutSetups(byService)
+	if len(working) > 1 {
 		group = mergeGroup(working).measure()
 	}
 
 	spans := map[string][]Span{}
 	for service, m := range byService {
+		m.takesTurns = len(working) > 1
 		own := m.measure()
+		own.untested = m.findUntested(in.IsEstablished[service])
 		own.down = own.down.without(m.findLulls(own.down, union(group.down, group.unreadable)))
 		spans[service] = paint(period{in.From.UnixMilli(), in.To.UnixMilli()}, own, group)
 	}
@@ -105,6 +111,7 @@ func Measure(in Input) map[string][]Span {
 // findings holds the periods in which a set of canaries shows each kind of trouble. They may overlap.
 type findings struct {
 	setup            periods
+	untested         periods // no canary had counted yet
 	down, unreadable periods
 	blind            periods // too few regions could test
 	degraded, losing periods
@@ -147,6 +154,7 @@ func paint(whole period, own, group findings) (spans []Span) {
 		{own.setup, Span{State: Unknown}},
 		{own.down, Span{State: Down}},
 		{own.unreadable, Span{State: Down, IsUnreadable: true}},
+		{own.untested, Span{State: Unknown}},
 		{group.down, Span{State: Down, IsInferred: true}},
 		{group.unreadable, Span{State: Down, IsUnreadable: true, IsInferred: true}},
 		{union(own.blind, group.blind), Span{State: Unknown}},

@@ -58,7 +58,9 @@ func (m *mail) followRegions() (r regions) {
 		r.failing = append(r.failing, failing)
 		r.lapsed = append(r.lapsed, m.endAtAnyArrival(lapsed, r.events))
 		r.unreadable = append(r.unreadable, m.findScans(region, true))
-		r.able = append(r.able, union(failing, m.findAble(byRegion[region]).without(m.findScans(region, false))))
+
+		able := union(m.findFirstWait(r.events, region), m.findAble(byRegion[region]))
+		r.able = append(r.able, union(failing, able.without(m.findScans(region, false))))
 	}
 	return r
 }

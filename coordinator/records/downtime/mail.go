@@ -26,6 +26,8 @@ type mail struct {
 	slow     int64 // a delay above this counts towards a failing share
 	isGroup  bool
 	timing   roster.Timing
+
+	takesTurns bool // it is the mail of one domain of a group
 }
 
 // canary is one canary, or one period in which a mailbox could not be read or a region did not run.

@@ -114,6 +114,7 @@ func (m *Meter) measureGroup(e era, service string) error {
 	hasService := func(group []int) bool { return slices.Contains(group, ro.ServiceIndex(service)) }
 
 	in := downtime.Input{Roster: ro, Lanes: map[string][]downtime.Lane{}, From: e.from, To: e.to, Now: m.Now}
+	in.IsEstablished = map[string]bool{}
 	for _, i := range groups[slices.IndexFunc(groups, hasService)] {
 		name := ro.Services[i].Name
 		margin := downtime.Margin(ro, name)
@@ -123,6 +124,9 @@ func (m *Meter) measureGroup(e era, service string) error {
 			return err
 		}
 		in.Lanes[name] = lanes
+
+		earlier := m.Terms.At(e.from.Add(-margin))
+		in.IsEstablished[name] = earlier.From.Before(e.from.Add(-margin)) && earlier.roster.indexOf(name) >= 0
 	}
 
 	if m.measured == nil {

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"mailquorum/coordinator/records/downtime"
@@ -80,12 +81,13 @@ func (p *Pool) shareNames(names []string) []string {
 	return *share(p, names)
 }
 
-// sharedRoster is a roster that takes two pointers for each service.
+// sharedRoster is a roster that takes two pointers and an index for each service.
 type sharedRoster struct {
 	hash     [8]byte
 	margin   time.Duration // the longest downtime.Margin of its services
 	rest     roster.Roster // without the services
 	services []sharedService
+	byName   []int32 // the indexes of services, sorted by their names
 }
 
 // sharedService keeps a service's times apart from the rest. One edit can change the times of all services, as when
@@ -117,7 +119,9 @@ func (p *Pool) shareRoster(ro *roster.Roster) *sharedRoster {
 	for i, s := range ro.Services {
 		shared.services[i] = p.shareService(s)
 		shared.margin = max(shared.margin, downtime.Margin(ro, s.Name))
+		shared.byName = append(shared.byName, int32(i))
 	}
+	slices.SortFunc(shared.byName, func(i, j int32) int { return shared.compareName(i, ro.Services[j].Name) })
 	p.rosters[hash] = shared
 	return shared
 }
@@ -162,10 +166,20 @@ func (r *sharedRoster) expand() *roster.Roster {
 }
 
 func (r *sharedRoster) findService(name string) (roster.Service, bool) {
-	for _, s := range r.services {
-		if s.rest.Name == name {
-			return s.expand(), true
-		}
+	if i := r.indexOf(name); i >= 0 {
+		return r.services[i].expand(), true
 	}
 	return roster.Service{}, false
+}
+
+// indexOf returns the index of a service, or -1.
+func (r *sharedRoster) indexOf(name string) int {
+	if i, isFound := slices.BinarySearchFunc(r.byName, name, r.compareName); isFound {
+		return int(r.byName[i])
+	}
+	return -1
+}
+
+func (r *sharedRoster) compareName(i int32, name string) int {
+	return strings.Compare(r.services[i].rest.Name, name)
 }
