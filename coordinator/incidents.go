@@ -1,6 +1,7 @@
 package coordinator
 
 import (
+	"maps"
 	"slices"
 	"time"
 
@@ -31,8 +32,10 @@ func ApplyTransition(in api.Incident, n incident.Transition) api.Incident {
 	in.Lead = n.Lead
 	in.Services = n.Services
 	in.DomainCount = max(in.DomainCount, n.DomainCount)
-	if n.DomainNames != nil { // a service that has left the roster has none
-		in.DomainNames = n.DomainNames
+	if n.DomainNames != nil { // a service that has left the roster has none, and keeps its earlier one
+		names := maps.Clone(n.DomainNames)
+		maps.Copy(names, in.DomainNames)
+		in.DomainNames = names
 	}
 	in.Impacts = n.Impacts
 	in.Unaffected = n.Unaffected

@@ -34,6 +34,7 @@ func (c *Coordinator) watchHealth(ctx context.Context) {
 			HasReadFeeds:  c.feeds.HasRead,
 		}
 		view.Declared = c.followNotices(now, view.Incidents)
+		view.Incidents = c.records.Terms().AttributeAll(view.Incidents)
 		obstacles := listObstacles(nf.Node.Judge())
 		for _, p := range nf.Node.Peers(now) {
 			view.Nodes = append(view.Nodes, health.Node{

@@ -3,6 +3,7 @@ package coordinator
 import (
 	"fmt"
 	"slices"
+	"time"
 
 	"mailquorum/coordinator/records/store"
 	"mailquorum/internal/api"
@@ -12,6 +13,9 @@ import (
 func (c *Coordinator) Updates() []api.Remark {
 	return slices.DeleteFunc(correctUpdates(c.cfg.Store.ListRemarks()), func(r api.Remark) bool { return r.Text == "" })
 }
+
+// PastDomains is records.Records.PastDomains.
+func (c *Coordinator) PastDomains() (names []string, since time.Time) { return c.records.PastDomains() }
 
 // correctUpdates takes remarks in the order in which they were made, and returns the updates. A corrected one has
 // Text, Author, Made and Of of its newest correction, whichever arrived first.

@@ -22,7 +22,7 @@ func (v View) findBacklogs(now time.Time, c causes, tickets []Ticket) {
 			c[api.NewSubject(Backlog, in.ID)] = cause{
 				text:     wording.BacklogTicket(in, v.localTime(now)),
 				incident: in,
-				services: in.Services,
+				services: slices.DeleteFunc(slices.Clone(in.Services), in.IsRemoved),
 				isDue:    in.Final, // otherwise the mail may have arrived, and only the count is behind
 			}
 		}

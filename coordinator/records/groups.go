@@ -103,8 +103,7 @@ func (g groupReader) readStates(services []string) (api.GroupTraffic, error) {
 			return api.GroupTraffic{}, err
 		}
 
-		service, _ := g.Node.Roster.Service(name)
-		all = append(all, downtime.Clip(downtime.Assign(spans, service, g.incidents), r.From, r.To))
+		all = append(all, downtime.Clip(g.meter.Terms.Assign(spans, name, g.incidents), r.From, r.To))
 	}
 	return api.GroupTraffic{States: traffic.FindStates(g.shown, g.Zone, all)}, nil
 }

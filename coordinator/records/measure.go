@@ -133,7 +133,7 @@ func (m *Meter) measureWithIncidents(service roster.Service, from, to time.Time)
 	for i := range incidents {
 		incidents[i].FalseAlarm = nil
 	}
-	return downtime.Clip(downtime.Assign(spans, service, incidents), from, to), err
+	return downtime.Clip(m.Terms.Assign(spans, service.Name, incidents), from, to), err
 }
 
 // ReadLanes returns the summaries of a service's canaries in [from, to). It logs those that are damaged.

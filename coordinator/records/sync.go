@@ -59,6 +59,7 @@ type syncer struct {
 	compared map[string]time.Time   // by coordinator: when; none since it was last away
 	terms    map[string]terms.Terms // by key
 	isLoaded bool                   // terms is, and Former is copied
+	domains  []string               // of all terms, sorted; it is replaced, and never changed
 }
 
 // run keeps the history in step with the others until ctx ends.
@@ -348,6 +349,7 @@ func (s *syncer) importRecord(now time.Time, key string, windows *[]store.Remark
 		if err == nil {
 			s.mu.Lock()
 			s.terms[key] = t
+			s.domains = t.AddDomains(s.domains)
 			s.mu.Unlock()
 			s.changed(t.From)
 		}
@@ -391,6 +393,19 @@ func (s *syncer) Terms() terms.Log {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return terms.NewLog(append(slices.Collect(maps.Values(s.terms)), s.running()))
+}
+
+// PastDomains returns all domains that were monitored from some time on. Until the history has been read, that is the
+// time of the last reload. Callers must not change the list.
+func (s *syncer) PastDomains() (names []string, since time.Time) {
+	s.mu.Lock()
+	names, isLoaded := s.domains, s.isLoaded
+	s.mu.Unlock()
+
+	if !isLoaded {
+		return names, s.Started
+	}
+	return names, s.Terms()[0].From
 }
 
 // measurePastDays has the spans of the last days saved, once a day, so that no report has to measure a year at once.

@@ -48,8 +48,7 @@ func (rs *Records) ReadTraffic(services []string, r api.Range) (api.Traffic, err
 			return api.Traffic{}, err
 		}
 
-		service, _ := rs.Node.Roster.Service(name)
-		spans = downtime.Clip(downtime.Assign(spans, service, incidents), t.From, t.To)
+		spans = downtime.Clip(meter.Terms.Assign(spans, name, incidents), t.From, t.To)
 		if t.IsEarliest && len(spans) > 0 && spans[0].State == downtime.Unknown {
 			spans = spans[1:] // the time before the first measurement is not a gap in the monitoring
 		}
@@ -139,7 +138,7 @@ func (rs *Records) ReadFigures(now time.Time) (map[string]api.ServiceFigures, er
 			return nil, err
 		}
 
-		spans = downtime.Assign(spans, service, incidents)
+		spans = meter.Terms.Assign(spans, service.Name, incidents)
 		all[service.Name] = api.ServiceFigures{
 			Day:   counter.Count(day, downtime.Clip(spans, day.From, now)),
 			Month: traffic.AddUp(downtime.Clip(spans, monthAgo, now)),

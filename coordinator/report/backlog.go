@@ -158,6 +158,9 @@ func backlogFigure(r api.Report) (Figure, bool) {
 	case in.HasBacklog():
 		f.Value = "Not yet"
 		return f, true
+	case in.Mail.Abandoned > 0:
+		f.Value, f.Note = "Not known", fmt.Sprint(in.Mail.Abandoned, " no longer looked for")
+		return f, true
 	}
 
 	cleared := in.LastDelayed.In(r.Now.Location())

@@ -43,7 +43,7 @@ func (c Counter) NarrowToDomain(in api.Incident, domain string, now time.Time) (
 	}
 	own.Tally = tally
 
-	own = own.WithMeasuredTimes()
+	own = own.WithDepartures(own.Departures).WithMeasuredTimes()
 	own.Timeline = listBareEvents(own)
 	return own, err
 }

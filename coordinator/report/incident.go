@@ -51,6 +51,8 @@ func incidentFigures(r api.Report) []Figure {
 	if f := in.Longest(); f.Downtime > 0 {
 		figure := Figure{Label: "Downtime", Value: duration.Format(f.Downtime, duration.Short)}
 		switch {
+		case !f.Left.IsZero():
+			figure.Note = "until the configuration was changed"
 		case f.Recovered.IsZero():
 			figure.Note = "so far"
 		case f.Unknown > 0:
@@ -75,7 +77,7 @@ func incidentFigures(r api.Report) []Figure {
 	})
 	if m.Delayed > 0 {
 		figure := Figure{Label: "Longest delay", Value: duration.Format(m.Longest, duration.Precise)}
-		if m.NotArrived() > 0 && !in.Settled {
+		if m.NotArrived() > m.Abandoned && !in.Settled {
 			figure.Note = "so far"
 		} else if m.Usual > 0 {
 			figure.Note = "usually " + duration.Format(m.Usual, duration.Precise)

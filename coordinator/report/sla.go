@@ -350,6 +350,9 @@ func mailSection(rows []account) Section {
 		}
 		counted[a.email] = true
 	}
+	if slices.ContainsFunc(rows, func(a account) bool { return a.Count.Abandoned > 0 }) {
+		s.Text = []string{"When mail was removed from the monitor, its missing test messages were no longer looked for."}
+	}
 	return s
 }
 

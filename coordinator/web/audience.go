@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"mailquorum/internal/api"
 	"mailquorum/internal/roster"
@@ -18,6 +19,9 @@ type audience struct {
 	domain  string // "": all
 	updates []api.Remark
 	days    map[string][]api.Day // by service; may be nil
+
+	pastDomains []string // with knownSince, as from Source.PastDomains
+	knownSince  time.Time
 }
 
 // titleOfDomain returns a domain's or a single route's title, or else its name.
@@ -35,7 +39,7 @@ func (a audience) keepOwn(services []string) []string {
 }
 
 func (a audience) has(service string) bool {
-	return a.domain == "" || slices.ContainsFunc(a.status.Services, func(s api.Service) bool { return s.Name == service })
+	return slices.ContainsFunc(a.status.Services, func(s api.Service) bool { return s.Name == service })
 }
 
 // selectIncidents returns the newest public incidents, reduced to what a quorum saw, and to the audience's services. An
@@ -61,7 +65,8 @@ func (a audience) selectIncidents(all []api.Incident) (public []api.Incident) {
 }
 
 // withInferred adds the services that an outage is taken to affect, although it was not their turn to be tried.
-// They get the downtime of the same mail of a domain that was. After the close, only their days tell of it.
+// They get the downtime of the same mail of a domain that was. After the close, the tally or their days tell
+// of it.
 func (a audience) withInferred(in api.Incident) api.Incident {
 	if len(in.Suspicions) == 0 {
 		return in
@@ -70,7 +75,7 @@ func (a audience) withInferred(in api.Incident) api.Incident {
 	tried := in.Services
 	for _, s := range a.status.Services {
 		isOfDay := slices.ContainsFunc(a.days[s.Name], func(d api.Day) bool { return d.Incident == in.ID })
-		isAffected := s.Incident == in.ID || isOfDay
+		isAffected := s.Incident == in.ID || isOfDay || in.Affects(s.Name)
 		if !isAffected || slices.Contains(in.Services, s.Name) {
 			continue
 		}
@@ -81,25 +86,33 @@ func (a audience) withInferred(in api.Incident) api.Incident {
 		}
 		for _, span := range in.SpansOf(findLike(in, tried, s.Direction())) {
 			span.Service, span.IsInferred = s.Name, true
-			in.Spans = append(slices.Clip(in.Spans), span)
+			if span, ok := span.Until(in.LeftAt(s.Name)); ok {
+				in.Spans = append(slices.Clip(in.Spans), span)
+			}
 		}
 	}
 	return in
 }
 
-// findLike returns the first of an incident's services with that direction, or "".
-func findLike(in api.Incident, services []string, direction roster.Direction) string {
+// findLike returns the first of an incident's services with that direction, or "". It prefers one that has stayed
+// until the end.
+func findLike(in api.Incident, services []string, direction roster.Direction) (like string) {
 	for _, service := range services {
-		if _, d := in.DomainOfService(service); d == direction {
+		if _, d := in.DomainOfService(service); d != direction {
+			continue
+		}
+		if in.LeftAt(service).IsZero() {
 			return service
 		}
+		like = cmp.Or(like, service)
 	}
-	return ""
+	return like
 }
 
-// reduce returns what the audience may see of an incident that affects one of its services.
+// reduce returns what the audience may see of an incident that affects one of its services. No audience has a
+// service that was removed.
 func (a audience) reduce(in api.Incident) api.Incident {
-	if a.domain == "" {
+	if a.domain == "" && len(a.keepOwn(in.Services)) == len(in.Services) {
 		return in
 	}
 

@@ -78,6 +78,10 @@ func (s *server) showMessage(w http.ResponseWriter, r *http.Request) error {
 		if slices.ContainsFunc(st.Services, isUnreadable) {
 			p.Tone, p.Title, p.Reason = "none", "This test message has not been seen yet", "It "+wording.MayBeUnseen+"."
 		}
+		if !slices.Contains(serviceNames(st.Services), m.Service) {
+			p.Tone, p.Title = "none", "This test message is no longer looked for"
+			p.Reason = "It had not been seen when its mail was removed from the configuration."
+		}
 	}
 	if len(st.Services) > 0 {
 		p.LaneLink = viewedTime{Domain: service.Domain(), Now: st.Now, root: p.Root}.with(periods[0], m.Sent).Link()

@@ -28,7 +28,7 @@ func (a audience) writtenUpdates(in api.Incident) (list []publicUpdate) {
 }
 
 func (a audience) describeUpdate(r api.Remark) publicUpdate {
-	u := publicUpdate{ID: r.ID, At: r.At, Text: a.hideOtherDomains(r.Text)}
+	u := publicUpdate{ID: r.ID, At: r.At, Text: a.hideOtherDomains(r)}
 	if r.Of != "" {
 		u.Corrected = r.Made
 	}
@@ -86,7 +86,7 @@ func (a audience) listAnnouncements(all []api.Remark, domains []api.Domain) (lis
 			continue
 		}
 
-		p := publicAnnouncement{ID: r.ID, Title: "Announcement", Text: a.hideOtherDomains(r.Text), Made: r.Made}
+		p := publicAnnouncement{ID: r.ID, Title: "Announcement", Text: a.hideOtherDomains(r), Made: r.Made}
 		p.services = services
 		if len(readers) < len(domains) {
 			p.Title += " for " + wording.NameSome(readers, "domain")
@@ -96,23 +96,34 @@ func (a audience) listAnnouncements(all []api.Remark, domains []api.Domain) (lis
 	return list
 }
 
-var hostName = regexp.MustCompile(`[\pL\d-]+(\.[\pL\d-]+)+`)
+var (
+	hostName       = regexp.MustCompile(`[\pL\d-]+(\.[\pL\d-]+)+`)
+	topLevelDomain = regexp.MustCompile(`\.\pL\pL`) // which "10.30" and "e.g" lack
+)
 
 // hideOtherDomains keeps a slip of the pen from showing one customer to another. An incident may also spread
-// to a domain after its update was written.
-func (a audience) hideOtherDomains(text string) string {
+// to a domain after its update was written, and a customer that has left stays hidden. If the customers of a remark's
+// time are not known, as while the history cannot be read, any host name may be one.
+func (a audience) hideOtherDomains(r api.Remark) string {
 	if a.domain == "" {
-		return text
+		return r.Text
 	}
 
-	return hostName.ReplaceAllStringFunc(text, func(host string) string {
+	domains := slices.Clone(a.pastDomains)
+	for _, info := range a.about {
+		domains = append(domains, info.DomainName)
+	}
+
+	return hostName.ReplaceAllStringFunc(r.Text, func(host string) string {
 		longest := ""
-		for _, info := range a.about {
-			if len(info.DomainName) > len(longest) && strings.Contains("."+strings.ToLower(host), "."+info.DomainName) {
-				longest = info.DomainName
+		for _, domain := range domains {
+			if len(domain) > len(longest) && strings.Contains("."+strings.ToLower(host), "."+domain) {
+				longest = domain
 			}
 		}
-		if longest == "" || longest == a.domain {
+
+		mayBeCustomer := r.Made.Before(a.knownSince) && topLevelDomain.MatchString(host)
+		if longest == "" && !mayBeCustomer || longest == a.domain {
 			return host
 		}
 		return "another domain"

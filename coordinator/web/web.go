@@ -41,6 +41,9 @@ type Source interface {
 	Incident(id string) (api.Incident, bool)
 	Candidates(incident string) []roster.Provider // whom a person can make responsible for it
 
+	// PastDomains returns all domains that were monitored from some time on. Callers must not change the list.
+	PastDomains() (names []string, since time.Time)
+
 	// These have the test messages. Callers share their results. ok is false if the history has not answered yet.
 	Traffic(services []string, length time.Duration, until time.Time) (_ api.Traffic, ok bool) // a zero until is now
 	IncidentTraffic(api.Incident) (_ api.Traffic, ok bool)

@@ -84,6 +84,8 @@ func incidentTone(in api.Incident) string {
 	switch {
 	case in.State == api.IncidentClosed && in.HasBacklog():
 		return "slow"
+	case in.State == api.IncidentClosed && in.IsCutShort():
+		return "none"
 	case in.State == api.IncidentClosed:
 		return "up"
 	case in.State == api.IncidentRecovering:

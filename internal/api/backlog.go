@@ -63,8 +63,11 @@ func (b Backlog) Plus(c Backlog) Backlog {
 }
 
 // backlogOfService returns false for a service without a count. Version 0.5.0 has counted no backlogs, so all of the
-// incident's test messages then stand in.
+// incident's test messages then stand in. A removed service has no backlog, since nobody looks for its mail.
 func (in Incident) backlogOfService(service string) (b Backlog, ok bool) {
+	if in.IsRemoved(service) {
+		return Backlog{}, true
+	}
 	if b, ok := in.Backlogs[service]; ok {
 		return b, true
 	}

@@ -63,6 +63,8 @@ func (in Incident) ForCustomer(paths map[string]*roster.Path) Incident {
 		OnlyUnreadable: in.OnlyUnreadable,
 		HadShare:       in.HadShare,
 		WasSuperseded:  in.WasSuperseded,
+		WasRemoved:     in.WasRemoved,
+		Departures:     filterKeys(in.Departures, isOwn),
 
 		Tally: Tally{
 			Spans:         filter(in.Spans, func(s Span) bool { return isOwn(s.Service) }),
@@ -79,6 +81,7 @@ func (in Incident) ForCustomer(paths map[string]*roster.Path) Incident {
 	}
 	if isShared {
 		own.sumUpServices()
+		own.closeAtDeparture()
 	}
 	return own
 }

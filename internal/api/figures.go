@@ -41,12 +41,25 @@ func (s *Span) Extend(next Span) {
 	s.Down += next.Down
 }
 
+// Until returns the part of the span before a time, or false if there is none. The zero time cuts nothing off.
+func (s Span) Until(end time.Time) (Span, bool) {
+	if end.IsZero() || !s.To.IsZero() && s.To.Before(end) {
+		return s, true
+	}
+
+	s.To = end
+	s.Minutes = int(s.Length() / time.Minute)
+	s.Down = min(s.Down, s.Minutes)
+	return s, s.From.Before(end)
+}
+
 // Figures are the only figures that any page, report or command gives for one domain and direction of an incident.
 // Durations are whole minutes.
 type Figures struct {
 	Service   string
 	Start     time.Time
 	Recovered time.Time     // when its mail worked again after the last trouble; zero until then
+	Left      time.Time     // when it was removed or moved, if it had not recovered by then
 	Downtime  time.Duration // includes Share and Unreadable
 	Unknown   time.Duration
 
@@ -94,6 +107,10 @@ func (in Incident) FiguresOf(service string) Figures {
 		f.Recovered = s.To
 		f.IsMeasured = true
 	}
+
+	if left := in.LeftAt(service); !left.IsZero() && !(f.IsMeasured && cmp.Or(f.Recovered, left).Before(left)) {
+		f.Recovered, f.Left = time.Time{}, left
+	}
 	return f
 }
 
@@ -137,7 +154,7 @@ func (in Incident) WithMeasuredTimes() Incident {
 			continue
 		}
 
-		isOver = isOver && !f.Recovered.IsZero()
+		isOver = isOver && !cmp.Or(f.Recovered, f.Left).IsZero()
 		if start.IsZero() || f.Start.Before(start) {
 			start = f.Start
 		}
@@ -150,10 +167,11 @@ func (in Incident) WithMeasuredTimes() Incident {
 		recovered = in.MailUntil
 	}
 
-	if !start.IsZero() {
+	isCutShort := in.IsCutShort()
+	if !start.IsZero() || isCutShort {
 		in.Recovering = time.Time{}
 	}
-	if isOver && !in.WasRemoved {
+	if isOver && !isCutShort {
 		in.Recovering = cmp.Or(recovered, in.Recovering)
 	}
 	in.Onset = cmp.Or(start, in.Onset)

@@ -66,7 +66,7 @@ func (in Incident) WithoutFates(fates []Fate) Incident {
 		}
 		if hidesAbsent {
 			m.Unknown += m.NotArrived() + m.Lost
-			m.Awaited, m.Missing, m.Lost, m.Unseen = 0, 0, 0, 0
+			m.Awaited, m.Missing, m.Lost, m.Unseen, m.Abandoned = 0, 0, 0, 0, 0
 		}
 		return m
 	}

@@ -50,7 +50,7 @@ func (t DeliveryTrouble) TimelineLine(event api.EventKind, before []MailFault, n
 	case api.EventReopened:
 		return paragraphOf(headline, t.longHold())
 	case api.EventRecovering:
-		return paragraphOf(Capitalize(t.allMail()) + " is working again.")
+		return paragraphOf(Capitalize(t.remaining().allMail())+" is working again.", t.departures())
 	case api.EventClosed:
 		return t.closing()
 	}
@@ -109,11 +109,13 @@ func (t DeliveryTrouble) changesSince(before mailFaults) string {
 		}
 	}
 
-	var left, removed MailFlows
+	var left, removed, elsewhere MailFlows
 	for _, old := range before {
 		switch {
 		case slices.Contains(t.Removed, old.MailFlow):
 			removed = append(removed, old.MailFlow)
+		case slices.Contains(t.Moved, old.MailFlow):
+			elsewhere = append(elsewhere, old.MailFlow)
 		case !slices.Contains(mailFaults(t.Faults).flows(), old.MailFlow):
 			left = append(left, old.MailFlow)
 		}
@@ -126,5 +128,6 @@ func (t DeliveryTrouble) changesSince(before mailFaults) string {
 		onlyIf(renamed != nil, renamed.headline()+"."),
 		strings.Replace(moved.confirmation(), "Confirmed", "Now confirmed for "+moved.flows().String(), 1),
 		onlyIf(left != nil, Capitalize(left.String())+" is no longer failing."),
-		noLongerMonitored(removed))
+		noLongerMonitored(removed),
+		movedAway(elsewhere))
 }

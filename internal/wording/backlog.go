@@ -39,9 +39,9 @@ func JudgeLoss(in api.Incident, now time.Time) LossAnswer {
 		return LossAnswer{short, paragraphOf(asSentence(countMissing(b)), refused)}
 	case m.Failed > 0:
 		return LossAnswer{"Some may need resending", refused}
-	case in.State == api.IncidentOpen, len(in.Uncounted) > 0, m.NotArrived()+m.Lost > 0:
+	case in.State == api.IncidentOpen, len(in.Uncounted) > 0, m.NotArrived()+m.Lost > m.Abandoned:
 		return LossAnswer{"Not known yet", "We do not know yet whether any email is lost."}
-	case m.Counted() == 0, m.Unknown > 0:
+	case m.Counted() == 0, m.Unknown+m.Abandoned > 0:
 		return LossAnswer{"Not known", "We cannot tell whether any email is lost."}
 	}
 	return LossAnswer{"No", "All of our test messages arrived."}
@@ -123,7 +123,7 @@ func hadOtherFates(in api.Incident, direction roster.Direction) bool {
 	return slices.ContainsFunc(in.CountedServices(), func(service string) bool {
 		_, d := in.DomainOfService(service)
 		m := in.MailByService[service]
-		return d == direction && m.Failed+m.Awaited+m.Unknown > 0
+		return d == direction && m.Failed+m.Awaited+m.Unknown+m.Abandoned > 0
 	})
 }
 
@@ -230,7 +230,7 @@ func (n Notification) WithBacklog(in api.Incident) Notification {
 
 // BacklogTicket is about an incident that has closed before its backlog was over. Its times are in the location of now.
 func BacklogTicket(in api.Incident, now time.Time) Notification {
-	subject, b := incidentSubject(in, in.Services), in.Backlog()
+	subject, b := backlogSubject(in), in.Backlog()
 	leads := []string{subject + ": mail from the outage " + mayBeWaiting(b.MayHaveBounced) + "."}
 	return newNotification("Backlog: "+subject, leads,
 		DescribeBacklog(in, now),
@@ -238,6 +238,15 @@ func BacklogTicket(in api.Incident, now time.Time) Notification {
 			"The final count follows when the backlog is over, or after a day.",
 		backlogAction(in),
 	).adding(asSentence(countMissing(b))).adding(onlyIf(in.MinorityMissingMail() != nil, checkMinority(in)))
+}
+
+// backlogSubject names or counts an incident's domains without the removed ones, unless none is left.
+func backlogSubject(in api.Incident) string {
+	monitored := slices.DeleteFunc(in.AllServices(), in.IsRemoved)
+	if len(in.Departures) == 0 || len(monitored) == 0 {
+		return incidentSubject(in, in.Services)
+	}
+	return incidentFlows(in, monitored).subject()
 }
 
 // checkMinority names the hosts that miss mail, if they are fewer than a quorum.
@@ -254,7 +263,7 @@ func backlogAction(in api.Incident) string {
 
 // BacklogTicketOver ends the ticket of BacklogTicket with what has become of the mail.
 func BacklogTicketOver(in api.Incident, now time.Time) Notification {
-	subject, b := incidentSubject(in, in.Services), in.Backlog()
+	subject, b := backlogSubject(in), in.Backlog()
 	all := "Test messages: " + MailSummary(in.Tally) + "."
 	switch {
 	case in.IsFalseAlarm():
@@ -274,6 +283,10 @@ func BacklogTicketOver(in api.Incident, now time.Time) Notification {
 			backlogAction(in),
 			"No further ticket follows. The monitor looks for each message for seven days, and keeps the report up to date.",
 		).adding(action)
+	case in.Mail.Abandoned > 0:
+		subject = incidentSubject(in, in.Services)
+		return newNotification("Closed: backlog of "+subject,
+			[]string{subject + ": the monitor no longer waits for this backlog."}, AbandonedMail(in.Mail), all)
 	}
 
 	// Mail also leaves a queue by bouncing.

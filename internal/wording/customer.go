@@ -333,7 +333,7 @@ func CustomerUpdate(list, current []Email, in api.Incident, since string, now ti
 		sentences = append(sentences, describeOtherEmail(list)...)
 	case len(unconfirmed) > 0:
 		sentences = append(sentences, cannotConfirm(unconfirmed, "again")+".")
-	default:
+	case !in.IsCutShort():
 		sentences = append(sentences, "Email is working again.")
 	}
 	return paragraphOf(append(sentences, JudgeLoss(in, now).Advice)...)
@@ -366,6 +366,8 @@ func CustomerOutcome(in api.Incident, now time.Time) string {
 // CustomerEvent words one of an incident's milestones, or returns "" if it is not public. Its own text never is.
 func CustomerEvent(in api.Incident, e api.Event) string {
 	switch {
+	case e.What == api.EventClosed && in.IsCutShort():
+		return "We closed this incident after a change of our configuration, before we saw email work again."
 	case e.What == api.EventClosed && (in.HasBacklog() || in.LastDelayed.After(e.At)):
 		return "The problem is over for new email."
 	case e.What == api.Drained && e.At.Sub(in.Recovering) < time.Minute: // there was no backlog to speak of

@@ -45,10 +45,19 @@ func MailSummary(t api.Tally) string {
 	if m.Unseen > 0 {
 		parts = append(parts, "some "+MayBeUnseen)
 	}
+	if m.Abandoned > 0 {
+		parts = append(parts, fmt.Sprint(m.Abandoned, " no longer looked for"))
+	}
 	if len(t.Uncounted) > 0 {
 		parts = append(parts, "the count is incomplete")
 	}
 	return strings.Join(append(parts, "follow-ups included"), "; ")
+}
+
+// AbandonedMail says how many test messages nobody has looked for since their service was removed, or returns "".
+func AbandonedMail(m api.Mail) string {
+	return onlyIf(m.Abandoned > 0, Count(m.Abandoned, "missing test message")+byNumber(m.Abandoned, " was", " were")+
+		" no longer looked for, because that mail was removed from the configuration.")
 }
 
 // FormatProviders names suspects: "Mimecast", "Mimecast or Microsoft", "A, B or C".

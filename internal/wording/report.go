@@ -57,6 +57,9 @@ func IncidentCourse(in api.Incident, now time.Time) []string {
 	if in.HasBacklog() {
 		out = append(out, DescribeBacklog(in, now))
 	}
+	if in.Mail.Abandoned > 0 {
+		out = append(out, AbandonedMail(in.Mail))
+	}
 	return append(out, "Test messages: "+MailSummary(in.Tally)+".")
 }
 
@@ -129,9 +132,11 @@ func describeFigures(in api.Incident, f api.Figures, now time.Time) string {
 	}
 
 	from := clockSince(in.Onset, f.Start, now)
-	isOver := !f.Recovered.IsZero()
+	end := cmp.Or(f.Recovered, f.Left)
+	isOver := !end.IsZero()
+	left := onlyIf(!f.Left.IsZero(), "It had not been seen to work again when it was "+departure(in, f.Service)+".")
 	fared := email + " " + predicate(conditionThroughout(in, f.Service), isOver)
-	when := " from " + from + " to " + clockSince(in.Onset, f.Recovered, now)
+	when := " from " + from + " to " + clockSince(in.Onset, end, now)
 	if !isOver {
 		fared = strings.NewReplacer(" is ", " has been ", " cannot be read", " has been impossible to read").Replace(fared)
 		when = " since " + from
@@ -140,13 +145,13 @@ func describeFigures(in api.Incident, f api.Figures, now time.Time) string {
 	if f.Interruptions == 0 {
 		share := onlyIf(f.Share > 0,
 			"The share that was refused or never arrived counts as "+duration.Format(f.Share, duration.Words)+" of downtime.")
-		return paragraphOf(fared+when+".", share, unknown)
+		return paragraphOf(fared+when+".", share, unknown, left)
 	}
 
 	// One interruption explains itself, if its two times give its length.
-	length := api.Span{From: f.Start, To: cmp.Or(f.Recovered, now)}.Length()
+	length := api.Span{From: f.Start, To: cmp.Or(end, now)}.Length()
 	sentence := fared + when + " (" + duration.Format(f.Downtime, duration.Words) + ")."
-	if f.Recovered.IsZero() && f.Interruptions == 1 && f.Unknown+f.Share == 0 && length-f.Downtime <= time.Minute {
+	if !isOver && f.Interruptions == 1 && f.Unknown+f.Share == 0 && length-f.Downtime <= time.Minute {
 		length = f.Downtime // it was measured a moment ago
 	}
 	if length != f.Downtime {
@@ -163,7 +168,15 @@ func describeFigures(in api.Incident, f api.Figures, now time.Time) string {
 		onlyIf(f.Inferred > 0,
 			"For "+duration.Format(f.Inferred, duration.Words)+
 				" of that, the downtime is inferred from other domains with the same providers."),
-		unknown)
+		unknown, left)
+}
+
+// departure says how a service has left an incident.
+func departure(in api.Incident, service string) string {
+	if in.IsRemoved(service) {
+		return "removed from the configuration"
+	}
+	return "moved to another provider"
 }
 
 // conditionThroughout returns how a service has fared from the start of its trouble. That is just "down" if it has

@@ -44,8 +44,10 @@ func SupportCase(r api.Report, lookups []api.Lookup) string {
 	switch {
 	case in.State == api.IncidentOpen:
 		lines = append(lines, supportLine("Status", "still failing at "+supportTime(r.Now)))
-	case in.WasRemoved:
+	case in.WasRemoved, in.IsCutShort() && in.IsRemoved(in.Services[0]):
 		lines = append(lines, supportLine("Status", "no longer monitored since "+supportTime(in.Closed)))
+	case in.IsCutShort():
+		lines = append(lines, supportLine("Status", "moved to another provider by "+supportTime(in.Closed)))
 	case !in.Recovering.IsZero():
 		lines = append(lines, supportLine("Working again", supportTime(in.Recovering)))
 	case !in.Closed.IsZero():
@@ -53,7 +55,8 @@ func SupportCase(r api.Report, lookups []api.Lookup) string {
 	}
 	if f := in.Longest(); f.Downtime > 0 {
 		lines = append(lines,
-			supportLine("Downtime", duration.Format(f.Downtime, duration.Words)+onlyIf(f.Recovered.IsZero(), " so far")+
+			supportLine("Downtime", duration.Format(f.Downtime, duration.Words)+
+				onlyIf(f.Recovered.IsZero() && f.Left.IsZero(), " so far")+
 				onlyIf(f.Interruptions > 1, fmt.Sprintf(" in %d interruptions", f.Interruptions))+
 				onlyIf(!in.HasOneDowntime(), ", of "+EmailInIncident(in, f.Service))))
 	}

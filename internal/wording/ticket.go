@@ -297,6 +297,12 @@ func (t Trouble) RegionalTicket(faults []RegionalFault, quorum, all int) Notific
 	).adding("Run `mailquorum check` there.")
 }
 
+// TroubleMoved words the end of a ticket whose mail has got another provider.
+func TroubleMoved(mail MailFlows) Notification {
+	return newNotification("Closed: "+mail.label(),
+		Trouble{Mail: mail}.about("this mail was moved to another provider, and is monitored there."))
+}
+
 // TroubleRemoved words the end of a ticket whose mail has left the configuration.
 func TroubleRemoved(mail MailFlows) Notification {
 	return newNotification("Closed: "+mail.label(),

@@ -266,7 +266,7 @@ func TestTheMailOfARemovedRouteIsNotLost(t *testing.T) {
 		in, _ := c.Incident("delivery/outside-1.test/1")
 		accounts, err := c.SLA(thisMonth(), "relay")
 		b.must(err)
-		if m, a := in.Mail, accounts[0]; m.Missing+m.Unknown != m.Sent || !in.HasBacklog() || m.Sent < 20 || a.Count.Lost+a.Count.Awaited > 0 || a.Down < 6 {
+		if m, a := in.Mail, accounts[0]; m.Missing+m.Unknown != m.Sent || in.HasBacklog() || m.Abandoned != m.Missing || m.Sent < 20 || a.Count.Lost+a.Count.Awaited > 0 || a.Down < 6 {
 			b.Errorf("the incident counts %+v, and the month %+v with %d minutes down", m, a.Count, a.Down)
 		}
 

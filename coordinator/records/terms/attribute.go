@@ -10,10 +10,10 @@ import (
 // The store keeps an incident as the regions saw it, beside a person's decision.
 // Whatever shows an incident to people, or computes a figure from it, must first pass it through Log.Attribute.
 
-// Attribute narrows an incident's suspects by a person's decision, and gives it its measured start and recovery.
-// The downtime of a false alarm becomes unknown time, as in the SLA.
+// Attribute narrows an incident's suspects by a person's decision, and gives it its departures and its measured start
+// and recovery. The downtime of a false alarm becomes unknown time, as in the SLA.
 func (l Log) Attribute(in api.Incident) api.Incident {
-	in = in.WithMeasuredTimes()
+	in = in.WithDepartures(l.findDepartures(in)).WithMeasuredTimes()
 	if in.IsFalseAlarm() {
 		in.Spans = slices.Clone(in.Spans)
 		for i, s := range in.Spans {

@@ -77,6 +77,7 @@ func inboundThrough(providers ...roster.Provider) roster.Service {
 	}
 	return roster.Service{
 		Name:     "in",
+		Provider: acme.Name,
 		Interval: time.Minute,
 		Path:     &roster.Path{Direction: roster.Inbound, Providers: providers, Routes: []roster.PathRoute{route}},
 	}

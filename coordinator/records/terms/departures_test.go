@@ -1,0 +1,51 @@
+package terms
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"mailquorum/coordinator/records/downtime"
+	"mailquorum/internal/api"
+	"mailquorum/internal/roster"
+	"mailquorum/internal/wording"
+)
+
+// Mail is held until minute 20, the incident closes at minute 30, and nine test messages stay missing.
+func TestAServiceThatLeavesAnIncident(t *testing.T) {
+	at := func(minute int) time.Time { return monthStart.Add(time.Duration(minute) * time.Minute) }
+	atAcme, atZenith := roster.Service{Name: "in", Provider: "acme"}, roster.Service{Name: "in", Provider: "zenith"}
+	spans := []downtime.Span{{From: at(0), To: at(20), State: downtime.Down}, {From: at(20), To: at(60), State: downtime.Up}}
+
+	for name, x := range map[string]struct {
+		changes                  Log
+		hasBacklog, hasRecovered bool
+		says                     string
+	}{
+		"removed":                {Log{termsOf(at(10))}, false, false, "(10 minutes). It had not been seen to work again when it was removed"},
+		"moved":                  {Log{termsOf(at(10), atZenith)}, true, false, "(10 minutes). It had not been seen to work again when it was moved"},
+		"removed after recovery": {Log{termsOf(at(25))}, false, true, "(20 minutes). 9 missing test messages were no longer looked for"},
+		"removed after close":    {Log{termsOf(at(40))}, false, true, "no longer looked for"},
+		"moved after close":      {Log{termsOf(at(40), atZenith)}, true, true, "(20 minutes)"},
+		"removed and put back":   {Log{termsOf(at(40)), termsOf(at(50), atAcme)}, true, true, "may still be waiting"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			terms := append(Log{termsOf(at(0), atAcme)}, x.changes...)
+			in := api.Incident{
+				ID: "delivery/acme/1", Subject: "delivery/acme", Provider: "acme", Services: []string{"in"},
+				State: api.IncidentClosed, Onset: at(0), Opened: at(1), Recovering: at(20), Closed: at(30),
+			}
+			in.Mail = api.Mail{Sent: 9, Missing: 9}
+			in.MailByService = map[string]api.Mail{"in": in.Mail}
+			in.Spans = downtime.SpansOf(in, "in", terms.Assign(spans, "in", []api.Incident{in}), at(60))
+
+			in = terms.Attribute(in)
+			if in.HasBacklog() != x.hasBacklog || in.Recovering.IsZero() == x.hasRecovered {
+				t.Errorf("backlog = %t and recovery = %v, want %t and %t", in.HasBacklog(), in.Recovering, x.hasBacklog, x.hasRecovered)
+			}
+			if text := strings.Join(wording.IncidentCourse(in, at(60)), " "); !strings.Contains(text, x.says) {
+				t.Errorf("the report lacks %q: %s", x.says, text)
+			}
+		})
+	}
+}
