@@ -70,6 +70,10 @@ type Input struct {
 	// IsEstablished is set for the services that were already in the configuration at Margin before From.
 	IsEstablished map[string]bool
 
+	// Stays has the time in which a service was in this group, if it had another provider before or after. A zero end is
+	// open.
+	Stays map[string]api.Range
+
 	From, To time.Time
 	Now      time.Time // nothing is known of later times
 }
@@ -94,13 +98,13 @@ func Measure(in Input) map[string][]Span {
 	var group findings
 	working := withoutSetups(byService)
 	if len(working) > 1 {
-		group = mergeGroup(working).measure()
+		group = mergeGroup(working, in.Stays).measure(nil)
 	}
 
 	spans := map[string][]Span{}
 	for service, m := range byService {
 		m.takesTurns = len(working) > 1
-		own := m.measure()
+		own := m.measure(group.down)
 		own.untested = m.findUntested(in.IsEstablished[service])
 		own.down = own.down.without(m.findLulls(own.down, union(group.down, group.unreadable)))
 		spans[service] = paint(period{in.From.UnixMilli(), in.To.UnixMilli()}, own, group)
@@ -118,7 +122,8 @@ type findings struct {
 	silent           periods // nothing arrived although canaries were due, or since the regions could test again
 }
 
-func (m *mail) measure() (f findings) {
+// measure takes the downtime of the mail's group. Failures in that time are explained, and are no failing share.
+func (m *mail) measure(groupDown periods) (f findings) {
 	m.markLocalFailures()
 
 	regions := m.followRegions()
@@ -128,7 +133,7 @@ func (m *mail) measure() (f findings) {
 	f.blind = m.findBlindness(regions)
 	f.silent = union(m.findSilence(regions.events), m.untilArrival(f.blind, regions.events))
 	f.blind = union(f.blind, m.findStandstills(regions))
-	f.degraded, f.losing = m.findShares(f.down)
+	f.degraded, f.losing = m.findShares(union(f.down, groupDown))
 
 	// Unless a quorum cannot read the mailbox, that may be a region's own trouble, and the mail has simply not arrived.
 	f.down = union(f.down, f.unreadable.without(covered(m.quorum(), regions.unreadable...)))

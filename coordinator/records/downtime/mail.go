@@ -3,10 +3,12 @@ package downtime
 import (
 	"cmp"
 	"maps"
+	"math"
 	"slices"
 	"sort"
 	"time"
 
+	"mailquorum/internal/api"
 	"mailquorum/internal/decision/excuse"
 	"mailquorum/internal/roster"
 )
@@ -108,8 +110,9 @@ func (m *mail) sortCanaries() {
 	})
 }
 
-// mergeGroup returns the canaries of all services of a group.
-func mergeGroup(byService map[string]*mail) *mail {
+// mergeGroup returns the canaries of all services of a group. It leaves out those that were sent through another
+// provider, as Input.Stays shows.
+func mergeGroup(byService map[string]*mail, stays map[string]api.Range) *mail {
 	services := slices.Sorted(maps.Keys(byService))
 	group := *byService[services[0]]
 	group.canaries, group.scans, group.pauses = nil, nil, nil
@@ -118,7 +121,12 @@ func mergeGroup(byService map[string]*mail) *mail {
 
 	for _, service := range services {
 		m := byService[service]
-		group.canaries = append(group.canaries, m.canaries...)
+		stay := period{stays[service].From.UnixMilli(), math.MaxInt64}
+		if left := stays[service].To; !left.IsZero() {
+			stay.to = left.UnixMilli()
+		}
+
+		group.canaries = append(group.canaries, m.sentIn(stay)...)
 		group.scans = append(group.scans, m.scans...)
 		group.pauses = append(group.pauses, m.pauses...)
 		group.window = period{max(group.window.from, m.window.from), min(group.window.to, m.window.to)}
@@ -183,7 +191,8 @@ func (m *mail) failsInParts(n int, canaries []canary) bool {
 // mail fails, so such trouble would soon give each region two failures in a row, and look like downtime.
 //
 // The failures of one path are local if some region has had two of them, with a timely arrival on another path in
-// between. That holds for all of them, until a canary on that path arrives in time.
+// between. That holds for all of them, until a canary on that path arrives in time. In a group, a path may have no
+// turn between two outages. So the end of an outage of many domains clears its failures too.
 func (m *mail) markLocalFailures() {
 	type streak struct {
 		members []int
@@ -192,10 +201,14 @@ func (m *mail) markLocalFailures() {
 	}
 	streaks := map[way]*streak{}
 	lastTimely := map[string]int{} // the index of each region's newest timely arrival
+	afterTimely := 0               // the index after the newest of those
 
 	for i, c := range m.canaries {
 		if c.isTimely() {
-			lastTimely[c.region] = i
+			if run := m.canaries[afterTimely:i]; m.isGroup && len(run) > 0 && m.failsInParts(widespread, run) {
+				maps.DeleteFunc(streaks, func(_ way, s *streak) bool { return !s.isLocal })
+			}
+			lastTimely[c.region], afterTimely = i, i+1
 			delete(streaks, c.way)
 			continue
 		}

@@ -52,6 +52,23 @@ func (l Log) findDepartures(in api.Incident) map[string]api.Departure {
 	return departures
 }
 
+// findStay returns when a service was moved to the provider that it had at some time, and when it was moved away. Each
+// is zero if the log has no such move.
+func (l Log) findStay(service string, at time.Time) (stay api.Range) {
+	then := l.indexAt(at)
+	own := l[then].providerOf(service)
+	for i, t := range l {
+		switch provider := t.providerOf(service); {
+		case provider == own, provider == "":
+		case i < then:
+			stay.From = l[i+1].From
+		case stay.To.IsZero():
+			stay.To = t.From
+		}
+	}
+	return stay
+}
+
 // Assign is downtime.Assign for a service that may have been added, removed or moved. A provider's incidents get no
 // time from before the service came to it, or after it left.
 func (l Log) Assign(spans []downtime.Span, service string, incidents []api.Incident) (assigned []downtime.Span) {

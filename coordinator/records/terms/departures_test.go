@@ -49,3 +49,13 @@ func TestAServiceThatLeavesAnIncident(t *testing.T) {
 		})
 	}
 }
+
+func TestAStayLastsFromOneMoveToTheNext(t *testing.T) {
+	var terms Log
+	for i, provider := range []string{"zenith", "acme", "acme", "zenith", "acme"} {
+		terms = append(terms, termsOf(monthStart.AddDate(0, 0, i), roster.Service{Name: "in", Provider: provider}))
+	}
+	if got, want := terms.findStay("in", terms[2].From), (api.Range{From: terms[1].From, To: terms[3].From}); got != want {
+		t.Errorf("stay = %v, want %v", got, want)
+	}
+}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"mailquorum/coordinator/records/downtime"
+	"mailquorum/internal/api"
 	"mailquorum/internal/roster"
 )
 
@@ -115,6 +116,7 @@ func (m *Meter) measureGroup(e era, service string) error {
 
 	in := downtime.Input{Roster: ro, Lanes: map[string][]downtime.Lane{}, From: e.from, To: e.to, Now: m.Now}
 	in.IsEstablished = map[string]bool{}
+	in.Stays = map[string]api.Range{}
 	for _, i := range groups[slices.IndexFunc(groups, hasService)] {
 		name := ro.Services[i].Name
 		margin := downtime.Margin(ro, name)
@@ -124,6 +126,7 @@ func (m *Meter) measureGroup(e era, service string) error {
 			return err
 		}
 		in.Lanes[name] = lanes
+		in.Stays[name] = m.Terms.Between(e.from.Add(-margin), e.to.Add(margin)).findStay(name, e.from)
 
 		earlier := m.Terms.At(e.from.Add(-margin))
 		in.IsEstablished[name] = earlier.From.Before(e.from.Add(-margin)) && earlier.roster.indexOf(name) >= 0

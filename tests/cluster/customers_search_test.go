@@ -1,0 +1,333 @@
+//go:build !race
+
+package cluster
+
+import (
+	"encoding/json"
+	"fmt"
+	"math/rand/v2"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"mailquorum/internal/api"
+	"mailquorum/internal/instant"
+	"mailquorum/internal/wording"
+	"mailquorum/setup"
+	"mailquorum/tests/fake/mailsim"
+)
+
+// TestSearchCustomers plays a service provider with a dozen domains behind two gateways. Twice, one gateway holds or
+// refuses inbound mail, and domains are added, removed and moved meanwhile. Each domain's public view, JSON and uptime
+// must agree with what the gateways did to its mail, and none may name another customer. Even seeds have the default
+// daily limits, with which a domain waits half an hour for its turn.
+func TestSearchCustomers(t *testing.T) {
+	skipIfShort(t)
+	t.Parallel()
+	for i := range *searches {
+		seed := *firstOf + uint64(i)
+		t.Run(fmt.Sprint("seed-", seed), func(t *testing.T) {
+			t.Logf("to play it again: go test ./tests/cluster -run TestSearchCustomers -seed %d -v", seed)
+			s := &customerTale{random: rand.New(rand.NewPCG(seed, 12))}
+			inWorld(t, s.writeFile(seed%2 == 0), func(b *bubble) {
+				s.bubble = b
+				b.must(b.StartCluster(b.Context()))
+				time.Sleep(s.interval() + 2*time.Minute)
+				s.playOutage()
+				s.playOutage()
+				s.checkPast()
+			})
+		})
+	}
+}
+
+var twoGateways = []string{"acme", "zenith"}
+
+// customerTale knows the truth about each domain. The two gateways are one simulated server, which treats each domain's
+// mail as the gateway in the file would.
+type customerTale struct {
+	*bubble
+	random    *rand.Rand
+	customers []*customerTruth
+
+	broken string // the gateway that fails now, or ""
+	fault  mailsim.Mode
+
+	// joined is when a domain was last moved to the broken gateway. Its earlier arrivals interrupt the inference for the
+	// others, which is a limit in docs/design/turns.md.
+	joined time.Time
+}
+
+type customerTruth struct {
+	name, domain, gateway string
+	changed               time.Time // when it was last added or moved
+	isRemoved, isNew      bool
+	outages               []api.Range // of its inbound mail while it was monitored; the last may have no end
+}
+
+func (c *customerTruth) isFailing() bool {
+	return len(c.outages) > 0 && c.outages[len(c.outages)-1].To.IsZero()
+}
+
+// steadyFor returns for how long nothing has happened to the domain.
+func (c *customerTruth) steadyFor() time.Duration {
+	since := c.changed
+	for _, o := range c.outages {
+		since = instant.Max(since, instant.Max(o.From, o.To))
+	}
+	return time.Since(since)
+}
+
+func (c *customerTruth) accountLine() string {
+	return fmt.Sprintf("  %s: {username: %[1]s@%s, smtp: %s, imap: %[3]s}\n", c.name, c.domain, tenantHost)
+}
+
+func (c *customerTruth) domainLine() string {
+	return fmt.Sprintf("  %s: {account: %s, outside: [outside-1, outside-2], gateway: %s}\n", c.domain, c.name, c.gateway)
+}
+
+func (s *customerTale) newCustomer(gateway string) *customerTruth {
+	n := len(s.customers) + 1
+	s.customers = append(s.customers, &customerTruth{name: Customer(n), domain: CustomerDomain(n), gateway: gateway})
+	return s.customers[n-1]
+}
+
+func (s *customerTale) writeFile(hasDefaultLimits bool) string {
+	const domains = 12
+	file := strings.Replace(CustomersFile(domains), "gateway: acme", "gateway: zenith", domains/2)
+	for i := range domains {
+		s.newCustomer(twoGateways[1-2*i/domains])
+	}
+	if hasDefaultLimits {
+		return file
+	}
+	return strings.ReplaceAll(file, "{username: canary@outside", "{daily_limit: 2400, username: canary@outside")
+}
+
+func (s *customerTale) monitored() []*customerTruth {
+	return slices.DeleteFunc(slices.Clone(s.customers), func(c *customerTruth) bool { return c.isRemoved })
+}
+
+// interval returns the longest time between two scheduled test messages of a service.
+func (s *customerTale) interval() (longest time.Duration) {
+	for _, service := range s.roster().Services {
+		longest = max(longest, service.Interval)
+	}
+	return longest
+}
+
+func (s *customerTale) tell(what ...any) { s.Log(time.Now().UTC().Format(time.TimeOnly), what) }
+
+func (s *customerTale) playOutage() {
+	s.broken = twoGateways[s.random.IntN(2)]
+	s.fault = []mailsim.Mode{mailsim.Hold, mailsim.Hold, mailsim.RcptReply("554 5.7.1 unavailable")}[s.random.IntN(3)]
+	s.tell(s.broken, s.fault)
+	s.setFaults()
+	s.watch(noticedWithin + time.Minute)
+	s.nameEverybody()
+
+	for _, i := range s.random.Perm(3) {
+		[]func(){s.add, s.remove, s.move}[i]()
+		s.applyFrom(s.Laptop, setup.Options{Force: true})
+		s.setFaults()
+		s.watch(time.Duration(60+s.random.IntN(300)) * time.Second)
+	}
+
+	s.tell(s.broken, "works")
+	s.broken = ""
+	s.setFaults()
+	s.watch(closedWithin + time.Minute)
+}
+
+// setFaults lets the mail of the domains behind the broken gateway fail, and delivers that of all others.
+func (s *customerTale) setFaults() {
+	for _, c := range s.customers {
+		switch fails := c.gateway == s.broken && !c.isRemoved; {
+		case fails && !c.isFailing():
+			s.Gateway.Set(s.fault, "@"+c.domain)
+			c.outages = append(c.outages, api.Range{From: time.Now()})
+		case !fails && c.isFailing():
+			s.Gateway.Release("@" + c.domain)
+			c.outages[len(c.outages)-1].To = time.Now()
+		}
+	}
+}
+
+// pick returns a monitored domain, which is mostly one that fails.
+func (s *customerTale) pick() *customerTruth {
+	for all := s.monitored(); ; {
+		if c := all[s.random.IntN(len(all))]; c.isFailing() || s.random.IntN(3) == 0 {
+			return c
+		}
+	}
+}
+
+func (s *customerTale) add() {
+	c := s.newCustomer(s.pick().gateway)
+	c.changed, c.isNew = time.Now(), true
+	s.tell("add", c.domain, c.gateway)
+	s.writeSecret(c.name, Password)
+	s.edit("domains:\n", c.accountLine()+"domains:\n"+c.domainLine())
+	s.setFaults()
+}
+
+func (s *customerTale) remove() {
+	c := s.pick()
+	c.isRemoved = true
+	s.tell("remove", c.domain, c.gateway)
+	s.edit(c.accountLine(), "", c.domainLine(), "")
+}
+
+func (s *customerTale) move() {
+	c := s.pick()
+	before := c.domainLine()
+	c.gateway, c.changed = twoGateways[1-slices.Index(twoGateways, c.gateway)], time.Now()
+	s.tell("move", c.domain, "to", c.gateway)
+	if c.gateway == s.broken {
+		s.joined = time.Now()
+	}
+	s.edit(before, c.domainLine())
+}
+
+// nameEverybody gives each outage a careless public update.
+func (s *customerTale) nameEverybody() {
+	text := "We have written to"
+	for _, c := range s.customers {
+		text += " " + c.domain
+	}
+	for _, in := range s.coordinator(measured).Incidents() {
+		if in.IsDelivery() && in.Closed.IsZero() {
+			_, err := s.coordinator(measured).AddRemark(api.Remark{Kind: api.Update, Incident: in.ID, Author: "ann", Text: text})
+			s.must(err)
+		}
+	}
+}
+
+// The public views must follow the gateways within these times.
+const (
+	noticedWithin = 12 * time.Minute
+	closedWithin  = 30 * time.Minute
+)
+
+// watch checks the public views at once, every two minutes, and at the end of a while.
+func (s *customerTale) watch(while time.Duration) {
+	for end := time.Now().Add(while); ; time.Sleep(min(2*time.Minute, time.Until(end))) {
+		for _, c := range s.monitored() {
+			s.checkView(c)
+		}
+		if s.Failed() {
+			s.FailNow()
+		}
+		if !time.Now().Before(end) {
+			return
+		}
+	}
+}
+
+var customerName = regexp.MustCompile(`c\d{3}\.test`)
+
+func (s *customerTale) checkView(c *customerTruth) {
+	view := "/public/domains/" + c.domain + "/"
+	region := s.Regions()[time.Now().Minute()%len(s.Hosts)]
+	for _, path := range []string{view, view + "feed.atom", view + "api/v2/summary.json"} {
+		for _, name := range customerName.FindAllString(s.askAsAnn(region, path, nil), -1) {
+			if name != c.domain {
+				s.Errorf("%s at %s names %s", path, region, name)
+			}
+		}
+	}
+
+	var summary struct {
+		Components []struct{ Name, Status string }
+		Incidents  []struct{ Name string }
+	}
+	s.must(json.NewDecoder(s.requestPage(view+"api/v2/summary.json", "")).Decode(&summary))
+	page := s.readText(view)
+	want := func(ok bool, what string) {
+		if !ok {
+			s.Errorf("at %s, want %s for %s:\n%v\n%s", time.Now().UTC().Format(time.TimeOnly), what, c.domain, summary, page)
+		}
+	}
+
+	for _, row := range summary.Components {
+		isDown := strings.HasSuffix(row.Status, "_outage")
+		hasHadTurn := time.Since(c.changed) > 2*s.interval()
+		switch {
+		case !strings.HasPrefix(row.Name, "Incoming"), c.outages == nil:
+			want(!isDown, "no outage of "+row.Name)
+		case c.steadyFor() < noticedWithin, c.isFailing() && time.Since(s.joined) < noticedWithin:
+		case c.isFailing():
+			want(isDown || !hasHadTurn && row.Status != "operational", "an outage")
+			want(!strings.Contains(page, "Email works"), "no good news")
+			want(!isDown || strings.Contains(page, "Who is affected"), "an incident that lasts")
+		default:
+			want(row.Status == "operational" || !hasHadTurn && !isDown, "a recovery")
+		}
+	}
+
+	switch {
+	case c.outages == nil:
+		want(strings.Contains(page, "None so far."), "no incident")
+	case s.broken == "" && c.steadyFor() > closedWithin:
+		want(len(summary.Incidents) == 0 && !strings.Contains(page, "may still be waiting"), "nothing left open")
+		want(c.isNew || c.outages[0].To.Sub(c.outages[0].From) < noticedWithin || !strings.Contains(page, "None so far."),
+			"its past incident")
+	}
+}
+
+// checkPast compares the figures and the messages with the truth, once all is over.
+func (s *customerTale) checkPast() {
+	s.wantNoText("/public/", "may still be waiting", "-inbound")
+	s.wantNoText("/", "may still be waiting", "-inbound")
+	s.scrape(measured) // has the figures read
+	time.Sleep(2 * time.Second)
+
+	for _, c := range s.customers {
+		s.checkUptime(c)
+		for _, message := range s.Room.Messages() {
+			if !c.isRemoved && strings.Contains(message, c.domain+" was removed") {
+				s.Errorf("%s is still monitored, but the room was told: %s", c.domain, message)
+			}
+		}
+	}
+}
+
+// outageSlack is by how much each outage may be measured wrongly. It begins and ends between two test messages of its
+// group.
+const outageSlack = 8 * time.Minute
+
+func (s *customerTale) checkUptime(c *customerTruth) {
+	var least, most time.Duration
+	for _, o := range c.outages {
+		most += o.To.Sub(o.From) + outageSlack
+		if !c.isNew { // a new domain's time counts only from its first arrival
+			least += max(0, o.To.Sub(o.From)-outageSlack)
+		}
+	}
+
+	a := s.inboundAccountOf(c.domain)
+	if down := time.Duration(a.Down) * time.Minute; down < least || down > most {
+		s.Errorf("%s was down for %v, want %v to %v: %v", c.domain, down, least, most, a.Runs)
+	}
+	if time.Duration(a.Degraded)*time.Minute > outageSlack {
+		s.Errorf("%s was degraded for %d minutes, although its mail either worked or stopped: %v", c.domain, a.Degraded, a.Runs)
+	}
+	if a.Down > 0 && a.Up == 0 {
+		s.Errorf("%s has downtime, but no uptime: %v", c.domain, a.Runs)
+	}
+	if c.isRemoved {
+		return
+	}
+
+	ratio, hasFigure := s.scrape(measured).sum("uptime_ratio", `"`+c.domain+`"`, `"inbound"`, `"30d"`)
+	if hasFigure != (a.Unknown < a.Minutes) || !hasFigure && !c.isNew {
+		s.Errorf("%s has a metric: %t, and %d of %d minutes unknown", c.domain, hasFigure, a.Unknown, a.Minutes)
+	}
+	if hasFigure {
+		uptime := wording.Percentage(100 * ratio)
+		s.wantText("/?domain="+c.domain+"&period=1d", "uptime "+uptime)
+		s.wantText("/public/domains/"+c.domain+"/sla/"+thisMonth().String(), "Uptime "+uptime)
+	}
+}
