@@ -173,7 +173,7 @@ func (p *lanesCard) drawGroupLane(
 		drawn.Summary = wording.SummarizeStates(t)
 		p.Legend.Has["states"] = true
 	case p.IsRead && !p.Traffic.IsPruned:
-		drawn.Summary = wording.SummarizeLane(t, p.View.IsLive() && s.Condition == verdict.Unreadable)
+		drawn.Summary = wording.SummarizeLane(t.Mail, p.View.IsLive() && s.Condition == verdict.Unreadable)
 	}
 	return drawn
 }

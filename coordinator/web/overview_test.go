@@ -99,10 +99,6 @@ func TestADomainShowsItsGroupApart(t *testing.T) {
 	}
 	wantPage(t, f, "/?domain=d0.test", "11 other domains", "2 of 9 not arrived, 1 late", "not arrived; d7.test, from eu")
 
-	// In a monitor's first hours, the scheduled messages go to domains that have never worked, and are not counted.
-	f.peers["d0.test-outbound"] = api.GroupTraffic{Domains: 11, Mail: api.Mail{Sent: 9, OnTime: 9}, FollowUps: api.Mail{Sent: 4, Missing: 3}}
-	wantPage(t, f, "/?domain=d0.test", "3 of 4 follow-ups not arrived")
-
 	_, opt := twoCustomers()
 	wantTexts(t, "its public view", readAll(t, PublicHandler(f, opt), "/domains/d0.test/"), nil, "d7.test", "other domains")
 }

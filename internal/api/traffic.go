@@ -44,9 +44,9 @@ type Traffic struct {
 type GroupTraffic struct {
 	Domains int
 
-	// These are for a range of up to a day, and are as in DirectionTraffic.
+	// These are for a range of up to a day, and are as in DirectionTraffic. But Mail has the follow-ups too: in an
+	// outage they are most of the evidence.
 	Mail        Mail
-	FollowUps   Mail // which Mail leaves out
 	Bars        []Bar
 	Slot, Usual time.Duration
 

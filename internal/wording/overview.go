@@ -1,7 +1,6 @@
 package wording
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -115,11 +114,10 @@ func GroupLabel(services []api.Service) (typical api.Service, label string) {
 // ForShare returns " for 1 of 80", or "" if that is all of them.
 func ForShare(n, all int) string { return onlyIf(n < all, fmt.Sprintf(" for %d of %d", n, all)) }
 
-// SummarizeLane says in a few words what has become of a group's scheduled test messages: "10 of 50 not arrived, 2
-// late". If only follow-ups show its trouble, it counts those. isUnreadable means that a mailbox cannot be read now.
-func SummarizeLane(t api.GroupTraffic, isUnreadable bool) string {
-	m := t.Mail
-	switch trouble := cmp.Or(countTrouble(m, " "), countTrouble(t.FollowUps, " follow-ups ")); {
+// SummarizeLane says in a few words what has become of a group's test messages: "10 of 50 not arrived, 2 late".
+// isUnreadable means that a mailbox cannot be read now.
+func SummarizeLane(m api.Mail, isUnreadable bool) string {
+	switch trouble := countTrouble(m); {
 	case trouble != "":
 		return trouble + onlyIf(isUnreadable, "; arrivals cannot be seen now")
 	case isUnreadable:
@@ -128,19 +126,17 @@ func SummarizeLane(t api.GroupTraffic, isUnreadable bool) string {
 		return fmt.Sprintf("%d on time, %d not counted", m.OnTime, m.NotCounted())
 	case m.OnTime > 0:
 		return shareOf(m.OnTime, m.Counted()) + " on time"
-	case t.FollowUps.OnTime > 0:
-		return Count(t.FollowUps.OnTime, "follow-up") + " on time"
 	}
 	return "no result in this time"
 }
 
-// countTrouble counts the test messages that were not on time, or returns "". noun follows the number of all.
-func countTrouble(m api.Mail, noun string) (text string) {
+// countTrouble counts the test messages that were not on time, or returns "".
+func countTrouble(m api.Mail) (text string) {
 	for _, c := range CountFates(m) {
 		switch {
 		case c.N == 0, c.Fate == api.FateOnTime, c.Fate == api.FateSetAside:
 		case text == "":
-			text = fmt.Sprint(c.N, " of ", m.Counted(), noun, FateWord(c.Fate))
+			text = fmt.Sprint(c.N, " of ", m.Counted(), " ", FateWord(c.Fate))
 		default:
 			text += fmt.Sprint(", ", c.N, " ", FateWord(c.Fate))
 		}

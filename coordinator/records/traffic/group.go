@@ -10,9 +10,9 @@ import (
 
 // Group draws the test messages of several domains and of all regions in one lane, and counts them.
 type Group struct {
-	lanes           *Lanes
-	mail, followUps api.Mail
-	usual           downtime.UsualTimes
+	lanes *Lanes
+	mail  api.Mail
+	usual downtime.UsualTimes
 }
 
 // NewGroup returns an empty lane for a range of time.
@@ -25,13 +25,9 @@ func (g *Group) Add(s Service, c downtime.Canary) {
 	if described.IsUnderWay {
 		return
 	}
-	if c.Confirm {
-		g.followUps = g.followUps.Add(described.Fate, c.Latency)
-		return
-	}
 
 	g.mail = g.mail.Add(described.Fate, c.Latency)
-	if !c.IsInTrouble(s.Name, s.Incidents) {
+	if isScheduled(c) && !c.IsInTrouble(s.Name, s.Incidents) {
 		c.Route = "" // each domain has routes of its own, with too few messages for a median
 		g.usual.Add(c)
 	}
@@ -39,13 +35,7 @@ func (g *Group) Add(s Service, c downtime.Canary) {
 
 // Draw returns all but Domains and States.
 func (g *Group) Draw() api.GroupTraffic {
-	return api.GroupTraffic{
-		Mail:      g.mail,
-		FollowUps: g.followUps,
-		Bars:      g.lanes.bars[""],
-		Slot:      g.lanes.slotInUse(),
-		Usual:     g.usual.Known(),
-	}
+	return api.GroupTraffic{Mail: g.mail, Bars: g.lanes.bars[""], Slot: g.lanes.slotInUse(), Usual: g.usual.Known()}
 }
 
 // FindStates divides a range into slots, and returns the worst state of each. services has the spans of each service.

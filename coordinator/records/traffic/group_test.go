@@ -10,7 +10,7 @@ import (
 	"mailquorum/internal/api"
 )
 
-func TestAGroupDrawsAllMessagesAndCountsTheScheduledOnes(t *testing.T) {
+func TestAGroupDrawsAllMessagesAndCountsThoseWithAResult(t *testing.T) {
 	g := NewGroup(minutes(0, 120))
 	for i, r := range []downtime.Result{onTime, overdue, followUp, underWay, cutOff} {
 		c := sent(10-i, r, 0)
@@ -18,9 +18,9 @@ func TestAGroupDrawsAllMessagesAndCountsTheScheduledOnes(t *testing.T) {
 		g.Add(Service{Name: c.ID.String()}, c)
 	}
 
-	got, want := g.Draw(), api.Mail{Sent: 2, OnTime: 1, Awaited: 1, SetAside: 1}
-	if len(got.Bars) != 5 || !got.Bars[0].Sent.Equal(at(6)) || got.Mail != want || got.FollowUps.Failed != 1 {
-		t.Errorf("got %+v, want five bars in the order of sending, a refused follow-up and the count %+v", got, want)
+	got, want := g.Draw(), api.Mail{Sent: 3, Failed: 1, OnTime: 1, Awaited: 1, SetAside: 1}
+	if len(got.Bars) != 5 || !got.Bars[0].Sent.Equal(at(6)) || got.Mail != want {
+		t.Errorf("got %+v, want five bars in the order of sending, and the count %+v", got, want)
 	}
 }
 

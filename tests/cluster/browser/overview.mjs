@@ -33,8 +33,8 @@ await read("overview-90-days", "/?period=90d", /no outage was seen/);
 await command("hold-acme/");
 await advanceTo("down");
 await wait(8);
-await read("overview-gateway", "/", /Inbound mail stuck/, /\d+ of \d+ (follow-ups )?not arrived/, /Their own test messages show/);
-await photograph(desktop, "status-domains", { x: 0, y: 0, width: 1440, height: 1100 });
+await read("overview-gateway", "/", /Inbound mail stuck/, /\d+ of \d+ not arrived/, /Their own test messages show/);
+await photograph(desktop, "status-domains", { x: 0, y: 0, width: 1440, height: 1116 });
 assert.equal(await count(desktop, ".names.down li"), behindAcme);
 await wantOnFirstScreen(".names.tested li");
 
@@ -53,7 +53,7 @@ await plain.close();
 
 if (await count(desktop, ".inferred a")) {
   const inferred = await desktop.locator(".inferred a").first().getAttribute("href");
-  await read("overview-customer", `/${inferred}`, /other domains \d+ of \d+ (follow-ups )?not arrived/);
+  await read("overview-customer", `/${inferred}`, /other domains \d+ of \d+ not arrived/);
 }
 await read("overview-incident", `/incidents/${(await readStatus()).incidents[0].id}`, /not arrived/);
 assert.equal(await count(desktop, "#paths details"), 1);
