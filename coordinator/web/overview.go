@@ -122,7 +122,7 @@ func newListSorter(st api.Status) listSorter {
 	for _, in := range st.Incidents {
 		for _, s := range st.Services {
 			if s.Incident == in.ID {
-				l.isFailing[s.Name] = showsTrouble(s, in)
+				l.isFailing[s.Name] = in.IsShownBy(s.Name)
 			}
 		}
 
@@ -133,14 +133,6 @@ func newListSorter(st api.Status) listSorter {
 		}
 	}
 	return l
-}
-
-// showsTrouble reports whether a service's own test messages show an incident. While some mail gets through, one that
-// is still awaited may just be under way.
-func showsTrouble(s api.Service, in api.Incident) bool {
-	m := in.MailByService[s.Name]
-	hasFailed := m.Failed+m.Delayed+m.Missing+m.Lost > 0 || m.Awaited > 0 && s.State == api.Down
-	return hasFailed || slices.Contains(in.Services, s.Name)
 }
 
 func (l listSorter) kindOf(d api.Domain) listKind {

@@ -62,7 +62,9 @@ func countedOutage() fixed {
 }
 
 func TestOverviewSetsTheInferredDomainsApart(t *testing.T) {
-	wantPage(t, countedOutage(), "/",
+	f := countedOutage()
+	f.status.Incidents[0].Summary = "For 12 domains (6 confirmed), inbound mail is stuck"
+	wantPage(t, f, "/", "For 12 domains, inbound mail is stuck", "12 domains (7 confirmed by test messages)",
 		"7 stuck Their own test messages show this for inbound mail. d10.test d11.test d5.test d6.test d7.test d8.test d9.test "+
 			"5 probably stuck This is inferred for inbound mail from other domains with the same providers. d0.test d1.test")
 }

@@ -68,16 +68,24 @@ func (in Incident) Affects(service string) bool {
 
 // AllServices returns the incident's Services, and then, sorted, those for which it is Inferred.
 func (in Incident) AllServices() []string {
-	isOnlyInferred := func(service string) bool { return !slices.Contains(in.Services, service) }
-	return slices.Concat(in.Services, filter(slices.Sorted(maps.Keys(in.Inferred)), isOnlyInferred))
+	return slices.Concat(in.Services, in.listInferred())
 }
 
 // CountedServices is AllServices without the inferred services that have had no test message.
 func (in Incident) CountedServices() []string {
-	return filter(in.AllServices(), func(service string) bool {
+	return slices.Concat(in.Services, filter(in.listInferred(), func(service string) bool {
 		_, hasMail := in.MailByService[service]
-		return hasMail || slices.Contains(in.Services, service)
-	})
+		return hasMail
+	}))
+}
+
+// listInferred leaves out the services that have joined Services since the last count.
+func (in Incident) listInferred() []string {
+	others := maps.Clone(in.Inferred)
+	for _, service := range in.Services {
+		delete(others, service)
+	}
+	return slices.Sorted(maps.Keys(others))
 }
 
 // TestedFor returns the service from which the incident is inferred for another. For any other, it returns that itself.
@@ -86,4 +94,12 @@ func (in Incident) TestedFor(service string) string {
 		return service
 	}
 	return cmp.Or(in.Inferred[service].From, service)
+}
+
+// IsShownBy reports whether a service's own test messages show the incident. Services has only the first few that did.
+// While some mail gets through, a message that is still awaited may just be under way.
+func (in Incident) IsShownBy(service string) bool {
+	m := in.MailByService[service]
+	hasFailed := m.Failed+m.Delayed+m.Missing+m.Lost > 0 || m.Awaited > 0 && in.Level == LevelOutage
+	return hasFailed || slices.Contains(in.Services, service)
 }

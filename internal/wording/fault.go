@@ -134,7 +134,7 @@ func (f MailFault) Symptom() string {
 // InferredSymptom is Symptom for a domain that was not tested, because the fault showed in several others.
 func (f MailFault) InferredSymptom(tested int) string {
 	where := onlyIf(f.Suspects != nil, " at "+FormatProviders(f.Suspects))
-	return fmt.Sprintf("inferred, because mail %s%s for all %s that were tested",
+	return fmt.Sprintf("inferred, because mail %s%s for the first %s that were tested",
 		f.predicate(), where, Count(tested, "domain"))
 }
 

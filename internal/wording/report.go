@@ -83,7 +83,7 @@ func IncidentFigures(in api.Incident, now time.Time) (sentences []string) {
 	switch {
 	case affected > len(domains):
 		sentences = []string{
-			fmt.Sprintf("It affected %d domains. Test messages confirmed that for %s.", affected, someOf(domains)),
+			fmt.Sprintf("It affected %d domains. Test messages first showed it for %s.", affected, someOf(domains)),
 		}
 	case len(in.Services) > mostServices:
 		sentences = []string{fmt.Sprintf("It affected %s: %s.", Count(affected, "domain"), someOf(domains))}

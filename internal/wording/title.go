@@ -2,6 +2,7 @@ package wording
 
 import (
 	"cmp"
+	"regexp"
 	"slices"
 
 	"mailquorum/internal/api"
@@ -14,10 +15,13 @@ import (
 // mail holds no reply, address or node, but it may name any provider.
 func Headline(in api.Incident) string {
 	if in.State == api.IncidentOpen && in.Summary != "" {
-		return in.Summary
+		return confirmedCount.ReplaceAllString(in.Summary, "")
 	}
 	return Title(in)
 }
+
+// confirmedCount is the alert's count of the first few domains that failed. AffectedDomains has the present one.
+var confirmedCount = regexp.MustCompile(` \(\d+ confirmed\)`)
 
 // Title names the incident by its domains, what happened, who did it and for how long: "example.com: inbound mail
 // was stuck for 8 minutes at Mimecast". It names only the providers that are suspected.
