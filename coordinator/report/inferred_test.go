@@ -4,6 +4,8 @@ import (
 	"encoding/json"
 	"strings"
 	"testing"
+
+	"mailquorum/probes"
 )
 
 // newInferredOutage has seven domains, of which the first few have confirmed the incident.
@@ -47,4 +49,22 @@ func TestAnInferredDomainHasItsOwnReport(t *testing.T) {
 		t.Errorf("got the error %v and the count %+v, want 24 late messages", err, r.Incident.Mail)
 	}
 	wantNoTexts(t, "all formats", string(facts)+csv+support+markdownOf(NewIncidentReport(r)), "a.example", "f.example")
+}
+
+func TestOneDomainsOwnFaultIsNotInferredForTheOthers(t *testing.T) {
+	o := newInferredOutage(5)
+	for i := range o.rows {
+		if c := &o.rows[i]; c.Service == "a.example-inbound" && c.Sent.After(at(11, 30, 0)) {
+			c.Outcome, c.HasFailed = probes.InFlight, true
+		}
+	}
+
+	r, _ := o.report(t, "")
+	const other = "g.example-inbound"
+	if from := r.Incident.TestedFor(other); from == "a.example-inbound" || from == other {
+		t.Errorf("the outage of %s is inferred from %s", other, from)
+	}
+	if b := r.Incident.BacklogsOf([]string{other})[other]; !r.Incident.HasBacklog() || !b.IsOver() {
+		t.Errorf("the backlog of %s is %+v, want only a.example to have one", other, b)
+	}
 }

@@ -84,7 +84,7 @@ func (a audience) withInferred(in api.Incident) api.Incident {
 		if s.Incident == in.ID {
 			in.Impacts = append(slices.Clip(in.Impacts), api.Impact{Service: s.Name, Level: api.LevelOutage})
 		}
-		for _, span := range in.SpansOf(findLike(in, tried, s.Direction())) {
+		for _, span := range in.SpansOf(cmp.Or(in.Inferred[s.Name].From, findLike(in, tried, s.Direction()))) {
 			span.Service, span.IsInferred = s.Name, true
 			if span, ok := span.Until(in.LeftAt(s.Name)); ok {
 				in.Spans = append(slices.Clip(in.Spans), span)
