@@ -198,8 +198,12 @@ func scriptHandler(t *testing.T, w *World) http.Handler {
 		web.Handler(severalServices{first.Coordinator}, web.Options{}).ServeHTTP(rw, httptest.NewRequest("GET", "/", nil))
 	})
 	for name, do := range map[string]func(string) error{
-		"seed":      func(string) error { return seedHistory(w) },
-		"month":     func(string) error { fillHistory(t, w.Hosts[pageRegion], 30*roster.Day, started); return nil },
+		"seed": func(string) error { return seedHistory(w) },
+		"month": func(string) error {
+			fillHistory(t, w.Hosts[pageRegion], 30*roster.Day, started)
+			first.Coordinator.Days([]string{CustomerDomain(1) + "-inbound"}) // a real host has measured each day as it ended
+			return nil
+		},
 		"hold-acme": func(string) error { w.Gateway.Set(mailsim.Hold, listBehindAcme()...); return nil },
 		"mend-acme": func(string) error { w.Gateway.Set(mailsim.Normal, listBehindAcme()...); return nil },
 		"hold-one":  func(address string) error { w.Tenant.Set(mailsim.Hold, address); return nil },

@@ -19,9 +19,9 @@ func fillHistory(t *testing.T, h *Host, length time.Duration, until time.Time) (
 	ro := h.Parts().Node.Roster
 	random := rand.New(rand.NewPCG(1, 1))
 
-	for _, s := range ro.Services {
+	for i, s := range ro.Services {
 		batch := history.Batch{Node: "past"}
-		for n, age := 0, time.Duration(random.Int64N(int64(s.Interval))); age < length; n, age = n+1, age+s.Interval {
+		for n, age := i/3, time.Duration(random.Int64N(int64(s.Interval))); age < length; n, age = n+1, age+s.Interval { // each domain begins in another region
 			e := history.Entry{Node: roster.Node{Name: batch.Node, Region: ro.Regions[n%len(ro.Regions)].Name}}
 			e.Canary = probes.Canary{
 				ID:      probes.ID(binary.BigEndian.AppendUint64(make([]byte, 8), random.Uint64())),

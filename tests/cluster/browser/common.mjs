@@ -21,5 +21,5 @@ export const readText = page => page.evaluate(() => document.querySelector("main
 
 export async function writePicture(page, path, clip) {
   const input = await page.screenshot({ fullPage: true, clip });
-  writeFileSync(path, execFileSync("pngquant", ["--nofs", "-"], { input }));
+  writeFileSync(path, execFileSync("pngquant", ["--nofs", "-"], { input, maxBuffer: Infinity }));
 }

@@ -13,10 +13,10 @@ async function wantOnFirstScreen(selector) {
   }
 }
 
-// wait lets virtual minutes pass, one by one: with 500 domains, a longer request would time out.
+// wait lets virtual minutes pass.
 async function wait(minutes) {
   for (const page of [desktop, phone]) await page.goto("/runbook"); // which does not update itself
-  for (let i = 0; i < minutes; i++) await command("wait/1m");
+  await command(`wait/${minutes}m`);
 }
 
 await wait(20);
@@ -24,6 +24,7 @@ await read("overview-first-hour", "/", /Acme and tenant.test/, new RegExp(`${dom
 
 // The first turns of 100 domains take hours, which only the pictures are worth.
 while (pictures && domains <= 100 && (await readStatus()).services.some(s => s.state === "unknown")) await wait(10);
+await wait(0);
 await command("month/");
 await wait(4);
 await read("overview-table", "/?view=table", /100 %/);

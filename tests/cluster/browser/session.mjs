@@ -1,5 +1,7 @@
 // A laptop and a phone in front of the cluster of TestBrowser, which runs: node SCRIPT URL SCENE [DIRECTORY FOR PICTURES]
 import assert from "node:assert/strict";
+import { once } from "node:events";
+import { request } from "node:http";
 import { chromium } from "playwright-core";
 import { findFlaws, readText, writePicture } from "./common.mjs";
 
@@ -15,7 +17,12 @@ export async function openDevice(options) {
   return page;
 }
 
-export const command = async path => assert((await fetch(`${baseURL}/test/${path}`, { method: "POST" })).ok);
+// command waits for as long as the cluster takes. fetch would give up after five minutes, too soon for 500 domains.
+export async function command(path) {
+  const [response] = await once(request(`${baseURL}/test/${path}`, { method: "POST" }).end(), "response");
+  assert.equal(response.resume().statusCode, 200);
+}
+
 export const readStatus = async () => (await fetch(`${baseURL}/api/v1/status`)).json();
 
 // advanceTo lets virtual time pass until the service is in a state. It returns the states on the way.
