@@ -228,7 +228,7 @@ func (h *Host) tryRoutes(ctx context.Context, t setup.Trial, o setup.Options) er
 		Mailboxes: mailboxes,
 		Cluster:   h.MonitorName(t.Node.File),
 		Region:    t.Node.Name,
-		Deadline:  o.Wait,
+		Deadline:  max(o.Wait, time.Duration(len(mailboxes))*time.Second/2), // as a user must: logins to a server queue
 	})
 	if check.Table(o.Out, results, nil) != 0 {
 		return errors.New("a test message failed")

@@ -210,7 +210,7 @@ func (w *World) StartCluster(ctx context.Context) error {
 		return err
 	}
 
-	result, err := w.Laptop.Apply(ctx, setup.Options{})
+	result, err := w.Laptop.Apply(ctx, setup.Options{Wait: 10 * time.Minute}) // a host needs minutes for 500 logins
 	if err == nil && !result.IsComplete() {
 		return fmt.Errorf("not every region runs version %d: %+v", result.Version, result.Regions)
 	}
