@@ -67,7 +67,7 @@ func (rs *Records) Run(ctx context.Context) {
 
 	var wg sync.WaitGroup
 	wg.Go(func() { rs.replicator.run(ctx) })
-	wg.Go(func() { rs.runRecounts(ctx) })
+	wg.Go(func() { rs.runRecounts(ctx, rs.isLoading.Load) })
 	wg.Go(func() { rs.syncer.run(ctx) })
 	wg.Wait()
 }

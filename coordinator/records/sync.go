@@ -120,6 +120,7 @@ func (s *syncer) Load(now time.Time) error {
 
 	if !isLoaded {
 		s.isLoading.Store(true)
+		defer s.changed(now) // the incidents are not counted meanwhile
 		defer s.isLoading.Store(false)
 	}
 	if !isLoaded && s.Former != nil {

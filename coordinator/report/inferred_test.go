@@ -68,3 +68,20 @@ func TestOneDomainsOwnFaultIsNotInferredForTheOthers(t *testing.T) {
 		t.Errorf("the backlog of %s is %+v, want only a.example to have one", other, b)
 	}
 }
+
+// Just after a reload, a host may know only the present configuration, which can lack some of an incident's domains.
+func TestACountWithTheWrongRosterIsNotKept(t *testing.T) {
+	o := newInferredOutage(5)
+	all := o.roster.Services
+	o.roster.Services = all[1:]
+	r, _ := o.report(t, "")
+
+	stored, _ := json.Marshal(r.Incident.Tally)
+	if err := json.Unmarshal(stored, &o.incident.Tally); err != nil {
+		t.Fatal(err)
+	}
+	o.roster.Services = all
+	if r, _ = o.report(t, ""); r.Incident.Mail.Sent != 7*30 {
+		t.Errorf("the next count has %d messages, want those of all seven domains", r.Incident.Mail.Sent)
+	}
+}
