@@ -115,3 +115,13 @@ func TestAnIncidentDrawsOnePathOnce(t *testing.T) {
 func TestATitleNamesTheOneDomainThatIsStillDown(t *testing.T) {
 	wantPage(t, countedOutage(), "/", "d11.test: inbound mail is") // only that has an impact
 }
+
+func TestAMovedDomainKeepsTheSuspectsOfItsOutage(t *testing.T) {
+	f := withProviders(countedOutage(), func(int) (string, string) { return "globex", "microsoft" })
+	in := &f.status.Incidents[0]
+	in.Suspects = providers[3:]
+	in.Suspicions = []api.Suspicion{{Service: in.Services[0], From: in.Onset, Suspects: in.Suspects}}
+	for _, domain := range []string{"d6.test", "d0.test"} {
+		wantPage(t, f, "/?domain="+domain, "at Acme or Microsoft")
+	}
+}

@@ -30,7 +30,9 @@ func (in Incident) ForCustomer(paths map[string]*roster.Path) Incident {
 	domain, _ := in.DomainOfService(services[0])
 	isShared := len(services) < len(in.Services)
 	isOnPath := func(p roster.Provider) bool {
-		return slices.ContainsFunc(services, func(service string) bool { return paths[service].MaySuspect(p) })
+		return slices.ContainsFunc(services, func(service string) bool {
+			return paths[service].MaySuspect(p) || in.wasSuspectedFor(service, p) // it may have other providers by now
+		})
 	}
 
 	own := Incident{
@@ -84,6 +86,12 @@ func (in Incident) ForCustomer(paths map[string]*roster.Path) Incident {
 		own.closeAtDeparture()
 	}
 	return own
+}
+
+// wasSuspectedFor reports whether the regions have suspected a gateway or a mailbox provider for a service's mail.
+func (in Incident) wasSuspectedFor(service string, p roster.Provider) bool {
+	hasProvider := func(s Suspicion) bool { return slices.Contains(s.Suspects, p) }
+	return p.OwesSLA() && slices.ContainsFunc(in.SuspicionsOf(cmp.Or(in.Inferred[service].From, service)), hasProvider)
 }
 
 // sumUpServices sets an incident's onset, level, state and count of mail to those of the services that it has left.
