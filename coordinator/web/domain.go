@@ -297,8 +297,8 @@ func describeIncidentEvent(in api.Incident, now time.Time) event {
 	e := event{Range: api.Range{From: in.Onset}, Class: "unknown"}
 	e.Title, e.Link = wording.Title(in)+".", "incidents/"+in.ID
 	e.When = "since " + formatClock(in.Onset, now)
-	if in.State != api.IncidentOpen {
-		e.To = cmp.Or(in.Recovering, in.Closed, now)
+	if end := cmp.Or(in.Recovering, in.Closed); in.State != api.IncidentOpen && !end.IsZero() {
+		e.To = end
 		e.When = formatTimes(e.Range, now)
 	}
 

@@ -43,7 +43,8 @@ func (s *server) describeOverview(
 	f frame, st api.Status, domains []api.Domain, view viewedTime, isTable bool,
 ) *overviewPart {
 	view = view.with(cmp.Or(view.period, periods[0]), view.At)
-	isFound := func(d api.Domain) bool { return strings.Contains(strings.ToLower(d.Name), strings.ToLower(view.Find)) }
+	wanted := strings.ToLower(view.Find[strings.LastIndex(view.Find, "@")+1:]) // people paste a user's address
+	isFound := func(d api.Domain) bool { return strings.Contains(strings.ToLower(d.Name), wanted) }
 	found := slices.DeleteFunc(slices.Clone(domains), func(d api.Domain) bool { return !isFound(d) })
 
 	p := &overviewPart{lanesCard: lanesCard{View: view}, Domains: len(domains), Found: len(found)}
@@ -146,7 +147,7 @@ func (l listSorter) kindOf(d api.Domain) listKind {
 
 	switch {
 	case kind.IsFailing:
-		isShown := func(s api.Service) bool { return s.State == worst.State && (s.Incident == "" || l.isFailing[s.Name]) }
+		isShown := func(s api.Service) bool { return s.IsFailing() && (s.Incident == "" || l.isFailing[s.Name]) }
 		kind.IsInferred = !slices.ContainsFunc(d.Services, isShown)
 	case !backlog.IsOver():
 		kind.HasBacklog = true

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"mailquorum/internal/api"
+	"mailquorum/internal/decision/verdict"
 	"mailquorum/internal/roster"
 )
 
@@ -65,8 +66,12 @@ func TestOverviewSetsTheInferredDomainsApart(t *testing.T) {
 	f := countedOutage()
 	f.status.Incidents[0].Summary = "For 12 domains (6 confirmed), inbound mail is stuck"
 	wantPage(t, f, "/", "For 12 domains, inbound mail is stuck", "12 domains (7 confirmed by test messages)",
-		"7 stuck Their own test messages show this for inbound mail. d10.test d11.test d5.test d6.test d7.test d8.test d9.test "+
-			"5 probably stuck This is inferred for inbound mail from other domains with the same providers. d0.test d1.test")
+		"7 stuck Inbound mail is stuck. Their own test messages show the trouble. d10.test d11.test d5.test d6.test d7.test d8.test d9.test "+
+			"5 probably stuck Inbound mail is stuck. This is inferred from other domains with the same providers. d0.test d1.test")
+
+	outbound := &f.status.Services[1]
+	outbound.State, outbound.Condition = api.Down, verdict.Refused
+	wantPage(t, f, "/", "Inbound mail is stuck. Outbound mail is refused. Its own test messages show the trouble. d0.test")
 }
 
 func TestOverviewSaysWhoseMailMayBeWaiting(t *testing.T) {
@@ -88,7 +93,7 @@ func TestOverviewSaysWhoseMailMayBeWaiting(t *testing.T) {
 func TestOverviewFindsADomain(t *testing.T) {
 	f := domainOutage(100)
 	wantPage(t, f, "/?find=+D42&period=1d", "1 of 100 domains", "1 working d42.test", "?find=D42&amp;period=7d")
-	wantPage(t, f, "/?find=d4&view=table", "11 of 100 domains", "11 working")
+	wantPage(t, f, "/?find=bob@d4&view=table", "11 of 100 domains", "11 working")
 	wantPage(t, f, "/?find=<b>", `No monitored domain has "&lt;b&gt;" in its name.`)
 	wantPage(t, f, "/?at=2026-11-21T14:10", "?domain=d42.test&amp;period=2h&amp;at=2026-11-21T14:10", "1 stuck now")
 }

@@ -17,20 +17,28 @@ type Standing struct {
 	HasBacklog bool // it is not failing, but earlier mail may still be waiting
 	IsInferred bool // only the test messages of other domains show its failure or its backlog
 
-	label    string
-	mail     string // that fails, or is in doubt: "inbound mail"
-	warnings string
+	label   string
+	details string // sentences on which mail fails or is in doubt, or else on its warnings
 }
 
 // StandingOf returns a domain's standing as far as its state shows it, and so without HasBacklog and IsInferred.
 func StandingOf(d api.Domain) Standing {
 	worst := d.Worst()
-	s := Standing{IsFailing: worst.IsFailing(), label: overviewLabel(worst)}
-	if s.IsFailing || worst.State == api.NotConfirmed {
-		s.mail = operators.nameOf(d, func(other api.Service) bool { return StateLabel(other) == s.label })
-	}
-	if !s.IsFailing {
-		s.warnings = DomainWarnings(d)
+	s := Standing{IsFailing: worst.IsFailing(), label: overviewLabel(worst), details: DomainWarnings(d)}
+
+	switch {
+	case s.IsFailing:
+		var list []Email
+		for _, service := range d.Services {
+			if !service.IsFailing() {
+				service.State = api.Up // so that a direction which waits for its turn does not divide a list
+			}
+			list = append(list, EmailOf(service, "Mail"))
+		}
+		s.details = paragraphOf(operators.describe(list, false, false)...)
+	case worst.State == api.NotConfirmed:
+		mail := operators.nameOf(d, func(other api.Service) bool { return other.State == worst.State })
+		s.details = paragraphOf("Too few recent test messages show whether "+mail+" works.", s.details)
 	}
 	return s
 }
@@ -47,21 +55,19 @@ func overviewLabel(s api.Service) string {
 // Describe returns the heading of a list of n domains, such as "73 probably stuck", and sentences on how that is known.
 func (s Standing) Describe(n int) (heading, reason string) {
 	heading = fmt.Sprint(n, onlyIf(s.IsFailing && s.IsInferred, " probably"), " ", reasonInBrackets(s.label))
-	forMail := onlyIf(s.mail != operators.noun, " for "+s.mail)
+	const inferred = "This is inferred from other domains with the same providers."
 
 	switch {
 	case s.IsFailing && s.IsInferred:
-		reason = "This is inferred" + forMail + " from other domains with the same providers."
+		reason = inferred
 	case s.IsFailing:
-		reason = byNumber(n, "Its", "Their") + " own test messages show this" + forMail + "."
+		reason = byNumber(n, "Its", "Their") + " own test messages show the trouble."
 	case s.HasBacklog && s.IsInferred:
-		reason = "Earlier mail may not have arrived. This is inferred from other domains with the same providers."
+		reason = "Earlier mail may not have arrived. " + inferred
 	case s.HasBacklog:
 		reason = "Some of " + byNumber(n, "its", "their") + " own earlier test messages have not arrived."
-	case s.mail != "":
-		reason = "Too few recent test messages show whether " + s.mail + " works."
 	}
-	return heading, paragraphOf(reason, s.warnings)
+	return heading, paragraphOf(s.details, reason)
 }
 
 // reasonInBrackets lets a label follow a number: "unknown: checking" becomes "unknown (checking)".

@@ -45,7 +45,7 @@ func TestThePagesHaveTheEvidenceOfAllDomains(t *testing.T) {
 		b.wantText("/incidents/"+incident, fmt.Sprint(in.Mail.Counted(), " test messages"), "60 domains problem at Acme")
 
 		// A domain stands among the inferred ones exactly if the gateway holds none of its messages.
-		_, names, _ := strings.Cut(b.readText("/"), "Their own test messages show this")
+		_, names, _ := strings.Cut(b.readText("/"), "Their own test messages show the trouble")
 		tested, inferred, _ := strings.Cut(names, "probably stuck")
 		for i := 1; i <= 60; i++ {
 			if domain := CustomerDomain(i); strings.Contains(tested, domain) != strings.Contains(counted, domain) {

@@ -29,7 +29,7 @@ function update(node, fresh) {
 
 // filterDomains hides the domains that do not match the search field, while the reader types. Enter asks the server.
 function filterDomains(page) {
-  const wanted = find(".find [type=search]")?.value.trim().toLowerCase() ?? "";
+  const wanted = find(".find [type=search]")?.value.split("@").pop().trim().toLowerCase() ?? "";
   for (const e of page.querySelectorAll("#domains :is(li, tbody tr)")) {
     e.hidden = wanted !== "" && !find("a", e).textContent.toLowerCase().includes(wanted);
   }

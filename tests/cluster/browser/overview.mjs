@@ -67,6 +67,6 @@ await read("overview-backlog", "/", /own earlier test messages have not arrived/
 await wait(10);
 await command("hold-one/c002@c002.test");
 await wait(10);
-await read("overview-one-customer", "/", /^c002.test: /, /stuck for 1 of/, /1 stuck Its own test messages show/);
+await read("overview-one-customer", "/", /^c002.test: /, /stuck for 1 of/, /1 stuck .* Its own test messages show/);
 await wantOnFirstScreen(".names.tested li");
 await finish();
