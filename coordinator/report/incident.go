@@ -116,7 +116,7 @@ func WithDomain(path, domain string) string {
 
 func incidentDetails(r api.Report) (details []Section) {
 	in := r.Incident
-	if domains, _ := in.AffectedDomains(); len(domains) > 1 {
+	if domains := in.ShownDomains(); len(domains) > 1 {
 		details = append(details, domainSection(r, domains))
 	}
 	details = append(details, failureSection(r))
@@ -157,7 +157,7 @@ func incidentDetails(r api.Report) (details []Section) {
 	return append(details, Section{Title: "How it was measured", List: wording.IncidentMethod(r)})
 }
 
-// domainSection has a row for each domain that has confirmed an incident, and one for all others.
+// domainSection has a row for each domain whose own test messages show an incident, and one for all others.
 func domainSection(r api.Report, domains []string) Section {
 	in := r.Incident
 	s := newTableSection("Affected domains", "Domain", "Downtime", "Test messages",
@@ -171,18 +171,24 @@ func domainSection(r api.Report, domains []string) Section {
 			domain = ""
 		}
 		mail[domain] = mail[domain].Plus(in.MailByService[service])
-		down[domain] = max(down[domain], in.FiguresOf(service).Downtime)
+		if slices.Contains(in.Services, service) { // the incident has no spans of the others
+			down[domain] = max(down[domain], in.FiguresOf(service).Downtime)
+		}
 	}
 
-	addRow := func(name, downtime string, m api.Mail) {
+	addRow := func(name, domain string) {
+		m, downtime := mail[domain], "inferred"
+		if length, isMeasured := down[domain]; isMeasured {
+			downtime = formatMinutes(int(length / time.Minute))
+		}
 		s.addRow(name, downtime, m.Counted(), m.OnTime, m.Delayed, m.Counted()-m.OnTime-m.Delayed)
 	}
 	for _, domain := range domains {
-		addRow(domain, formatMinutes(int(down[domain]/time.Minute)), mail[domain])
+		addRow(domain, domain)
 		s.linkRow(WithDomain("reports/"+in.ID, domain))
 	}
-	if others, exist := mail[""]; exist {
-		addRow("The other domains with the same providers", "inferred", others)
+	if _, exist := mail[""]; exist {
+		addRow("The other domains with the same providers", "")
 	}
 	return s
 }

@@ -28,7 +28,7 @@ func TestAnIncidentCountsTheMailOfItsInferredDomains(t *testing.T) {
 	if got, want := r.Incident.Backlog().Accepted, all.Incident.Backlog().Accepted; got != want {
 		t.Errorf("the backlog has %d messages, want %d", got, want)
 	}
-	wantTexts(t, "the report", markdownOf(NewIncidentReport(r)), "The other domains with the same providers | inferred | 60")
+	wantTexts(t, "the report", markdownOf(NewIncidentReport(r)), "g.example | inferred | 30")
 }
 
 func TestNothingIsInferredFromFourDomainsOrAfterTheLastCount(t *testing.T) {

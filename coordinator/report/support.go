@@ -273,7 +273,7 @@ func NewSupportPage(r api.Report, provider string) (Document, error) {
 		Links: []Link{{"Status page", ""}, {"Incident report", WithDomain("reports/"+r.Incident.ID, r.Domain)}},
 	}
 
-	domains, _ := r.Incident.AffectedDomains()
+	domains := r.Incident.ShownDomains()
 	names := listContacts(keepConfirmed(r))
 	switch {
 	case len(domains) > 1:

@@ -103,3 +103,10 @@ func (in Incident) IsShownBy(service string) bool {
 	hasFailed := m.Failed+m.Delayed+m.Missing+m.Lost > 0 || m.Awaited > 0 && in.Level == LevelOutage
 	return hasFailed || slices.Contains(in.Services, service)
 }
+
+// ShownDomains returns, sorted, the domains whose own test messages show the incident.
+func (in Incident) ShownDomains() []string {
+	in.Services = filter(in.CountedServices(), in.IsShownBy)
+	domains, _ := in.AffectedDomains()
+	return domains
+}

@@ -167,7 +167,8 @@ func describeFigures(in api.Incident, f api.Figures, now time.Time) string {
 			" of that stand for the share that failed while other email arrived."),
 		onlyIf(f.Inferred > 0,
 			"For "+duration.Format(f.Inferred, duration.Words)+
-				" of that, the downtime is inferred from other domains with the same providers."),
+				" of that, its own test messages were too few, so the downtime is inferred from other domains with the same "+
+				"providers."),
 		unknown, left)
 }
 
