@@ -130,3 +130,9 @@ func TestAMovedDomainKeepsTheSuspectsOfItsOutage(t *testing.T) {
 		wantPage(t, f, "/?domain="+domain, "at Acme or Microsoft")
 	}
 }
+
+func TestADomainsPageLinksToItsOwnDocuments(t *testing.T) {
+	wantPage(t, countedOutage(), "/?domain=d5.test", `reports/delivery/acme/3?domain=d5.test">Report<`,
+		"canaries/delivery/acme/3?domain=d5.test", "support/delivery/acme/3?domain=d5.test")
+	wantPage(t, countedOutage(), "/?domain=d0.test", "Report of all domains", "Test messages of all domains as CSV")
+}

@@ -64,6 +64,11 @@ type answer struct {
 	Links     []notify.Link
 	Waiting   []string // says which destinations do not accept its alert
 
+	// These are set on the page of one of several affected domains. If that has had no test message, it has no
+	// documents of its own, and Domain is "".
+	IsShared bool
+	Domain   string
+
 	AcknowledgedBy string
 	CanAcknowledge bool // it has an open alert that nobody has acknowledged
 }
@@ -229,9 +234,13 @@ func (s *server) answerIncident(f frame, st api.Status, in api.Incident) answer 
 	return a
 }
 
-// addAlerts adds to an answer what has become of its incident's alerts.
+// addAlerts adds to an answer what has become of its incident's alerts, and whether other domains share it.
 func (s *server) addAlerts(a *answer, st api.Status, in api.Incident) {
 	if whole, ok := s.source.Incident(in.ID); ok && len(whole.Services) > len(in.Services) {
+		a.IsShared = true
+		if len(in.MailByService) > 0 {
+			a.Domain, _ = whole.DomainOfService(in.Services[0])
+		}
 		in = whole // one domain's part of it lacks the alerts
 	}
 
