@@ -79,8 +79,8 @@ func customers(n int) (names []string) {
 
 // startIsland starts the servers, and makes the programs that this process starts use and trust them. Each monitor has
 // accounts of its own: MONITOR at each outside provider, and MONITOR-CUSTOMER at each customer. Call it only if
-// isOnIsland.
-func startIsland(b *testing.B, domains int, monitors ...string) {
+// isOnIsland. It returns the gateway.
+func startIsland(b *testing.B, domains int, monitors ...string) *mailsim.Provider {
 	raiseLoopback(b)
 	ca, err := mailsim.NewCA()
 	noError(b, err)
@@ -100,7 +100,7 @@ func startIsland(b *testing.B, domains int, monitors ...string) {
 		w.zones[name+".test."] = mockdns.Zone{MX: []net.MX{{Host: "mail.gateway.test."}}}
 	}
 	w.startProvider(b, "127.0.1.1", mailsim.ProviderConfig{Domain: "tenant.test", Aliases: aliases, Users: users, Relay: &mailsim.Relay{}})
-	w.startProvider(b, "127.0.1.2", mailsim.ProviderConfig{Domain: "gateway.test", Aliases: aliases, Relay: &mailsim.Relay{Backend: "mail.tenant.test"}})
+	gateway := w.startProvider(b, "127.0.1.2", mailsim.ProviderConfig{Domain: "gateway.test", Aliases: aliases, Relay: &mailsim.Relay{Backend: "mail.tenant.test"}})
 	for i, name := range outsiders {
 		w.startProvider(b, fmt.Sprint("127.0.1.", 3+i), mailsim.ProviderConfig{Domain: name + ".test", Users: outsideUsers, Relay: &mailsim.Relay{}})
 	}
@@ -109,6 +109,7 @@ func startIsland(b *testing.B, domains int, monitors ...string) {
 	roots := filepath.Join(b.TempDir(), "ca.pem")
 	noError(b, os.WriteFile(roots, ca.CertPEM(), 0o600))
 	b.Setenv("SSL_CERT_FILE", roots)
+	return gateway
 }
 
 func raiseLoopback(b *testing.B) {
@@ -123,7 +124,7 @@ func raiseLoopback(b *testing.B) {
 }
 
 // startProvider starts a provider on the usual ports of an address. It holds each mail for a second.
-func (w *island) startProvider(b *testing.B, ip string, cfg mailsim.ProviderConfig) {
+func (w *island) startProvider(b *testing.B, ip string, cfg mailsim.ProviderConfig) *mailsim.Provider {
 	w.zones[cfg.Domain+"."] = mockdns.Zone{MX: []net.MX{{Host: "mail." + cfg.Domain + "."}}}
 	w.zones["mail."+cfg.Domain+"."] = mockdns.Zone{A: []string{ip}}
 
@@ -145,6 +146,7 @@ func (w *island) startProvider(b *testing.B, ip string, cfg mailsim.ProviderConf
 	noError(b, err)
 	b.Cleanup(func() { _ = p.Close() }) // the hosts were killed in mid-session
 	p.Set(mailsim.Delay(time.Second))
+	return p
 }
 
 func (w *island) startResolvers(b *testing.B) {

@@ -1,0 +1,155 @@
+//go:build linux
+
+package integration
+
+import (
+	"context"
+	"flag"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"os"
+	"regexp"
+	"strconv"
+	"strings"
+	"sync"
+	"syscall"
+	"testing"
+	"time"
+
+	"mailquorum/tests/fake/mailsim"
+)
+
+var (
+	peakDomains = flag.Int("domains", 500, "how many domains BenchmarkPeakMemory monitors")
+	peakDays    = flag.Int("days", 7, "how many days of history BenchmarkPeakMemory generates")
+)
+
+// BenchmarkPeakMemory prints the memory of a host with a past while the gateway holds all mail and people look at its
+// pages. It fails if that leaves less than a third of the unit's MemoryMax. The three hosts are real processes with both
+// jobs and the default timing.
+func BenchmarkPeakMemory(b *testing.B) {
+	if !isOnIsland() {
+		runOnIsland(b, "-new", build(b, b.TempDir()), "-domains", fmt.Sprint(*peakDomains), "-days", fmt.Sprint(*peakDays))
+		return
+	}
+
+	c := agedCase{regions: 3, domains: *peakDomains, days: *peakDays}
+	gateway := startIsland(b, c.domains, "new")
+	began := time.Now()
+	m := startMonitor(b, c, "new", 1, *newProgram)
+	time.Sleep(time.Minute) // until some test messages of each kind have arrived
+	m.stop()
+	m.takePast(b, writePast(b, m, began, c.days))
+	for _, h := range m.hosts {
+		noError(b, h.start())
+	}
+
+	viewed, other := m.hosts[0], m.hosts[1]
+	fmt.Printf("| peak of private memory with %d domains and %d days, MB | the viewed host | another |\n|---|---|---|\n", c.domains, c.days)
+	limit := readMemoryMax(b)
+	measure := func(phase string, length time.Duration) {
+		time.Sleep(length)
+		peak := viewed.takePeakMemory(b)
+		fmt.Printf("| %s | %.0f | %.0f |\n", phase, peak/1e6, other.takePeakMemory(b)/1e6)
+		if peak > limit*2/3 {
+			b.Errorf("%s: the host takes %.0f of the %.0f MB that the unit allows", phase, peak/1e6, limit/1e6)
+		}
+	}
+	measure("the start", 3*time.Minute)
+	measure("healthy mail", time.Minute)
+
+	leave := keepBusy(b, 10*time.Millisecond, func(n int) { askAndHangUp(viewed.http, 1+n%c.domains, 1+n/c.domains%12) })
+	measure("a stranger asks for public reports, and hangs up", time.Minute)
+	leave()
+
+	gateway.Set(mailsim.Hold)
+	measure("an outage", 3*time.Minute)
+
+	startViewers(b, viewed.http, c.domains)
+	measure("with viewers", 3*time.Minute)
+	viewed.signal(syscall.SIGHUP)
+	measure("and a reload", 2*time.Minute)
+	gateway.Release()
+	measure("the backlog arrives", time.Minute)
+}
+
+// startViewers has a viewer refresh each of the pages until the benchmark ends. It fails if no outage is open, or if a
+// page never comes.
+func startViewers(b *testing.B, address string, domains int) {
+	incidents, err := client{}.get(address, "/api/v1/incidents")
+	noError(b, err)
+	incident := regexp.MustCompile(`delivery/[^/"]+/\d+`).FindString(incidents)
+	if incident == "" {
+		b.Fatalf("no outage was detected: %.2000s", incidents)
+	}
+
+	browser := http.Client{Timeout: time.Minute}
+	for _, path := range []string{
+		"/", "/", "/", "/?period=7d", "/?period=90d", "/?domain=DOMAIN", "/?domain=DOMAIN&period=90d",
+		"/incidents/" + incident, "/reports/" + incident, "/sla/" + time.Now().UTC().Format("2006-01"),
+		"/api/v1/status", "/metrics", "/public/", "/public/domains/DOMAIN/",
+	} {
+		hasCome := false
+		leave := keepBusy(b, 10*time.Second, func(n int) {
+			answer, err := browser.Get("http://" + address + strings.Replace(path, "DOMAIN", fmt.Sprintf("c%d.test", 1+n%domains), 1))
+			if err == nil {
+				_, err = io.Copy(io.Discard, answer.Body)
+				answer.Body.Close()
+				hasCome = hasCome || err == nil && answer.StatusCode == http.StatusOK
+			}
+		})
+		b.Cleanup(func() {
+			if leave(); !hasCome {
+				b.Errorf("%s has never come", path)
+			}
+		})
+	}
+}
+
+// keepBusy calls work again and again, with a pause in between. stop waits for the last call.
+func keepBusy(b *testing.B, pause time.Duration, work func(n int)) (stop func()) {
+	ctx, cancel := context.WithCancel(b.Context())
+	var wg sync.WaitGroup
+	wg.Go(func() {
+		for n := 0; ctx.Err() == nil; n++ {
+			work(n)
+			time.Sleep(pause)
+		}
+	})
+	return func() {
+		cancel()
+		wg.Wait()
+	}
+}
+
+// askAndHangUp asks for a customer's uptime report, with nearly as large a header as the server takes.
+func askAndHangUp(address string, customer, month int) {
+	if conn, err := net.Dial("tcp", address); err == nil {
+		fmt.Fprintf(conn, "GET /public/domains/c%d.test/sla/%d-%02d HTTP/1.1\r\nHost: localhost\r\nCookie: %s\r\n\r\n",
+			customer, time.Now().Year(), month, strings.Repeat("x", 15000))
+		conn.Close()
+	}
+}
+
+// takePeakMemory returns the most resident bytes since the last call, without the pages of files.
+func (d *daemon) takePeakMemory(b *testing.B) float64 {
+	const resetPeak = "5" // proc_pid_clear_refs(5)
+	peak := (d.sumField(b, "status", "VmHWM") - d.sumField(b, "status", "RssFile")) * 1024
+	noError(b, os.WriteFile(fmt.Sprintf("/proc/%d/clear_refs", d.cmd.Process.Pid), []byte(resetPeak), 0))
+	return peak
+}
+
+// readMemoryMax returns the limit of the shipped unit in bytes.
+func readMemoryMax(b *testing.B) float64 {
+	unit := getFile(b, "../../deploy/systemd/mailquorum.service")
+	match := regexp.MustCompile(`(?m)^MemoryMax=(\d+)([MG])$`).FindStringSubmatch(unit)
+	if match == nil {
+		b.Fatal("the unit has no MemoryMax")
+	}
+
+	size, err := strconv.ParseFloat(match[1], 64)
+	noError(b, err)
+	return size * map[string]float64{"M": 1 << 20, "G": 1 << 30}[match[2]]
+}
