@@ -118,7 +118,7 @@ func (rs *Records) ReadReport(in api.Incident) (api.Report, error) {
 
 	findings := report.NewFindings(in, watch, ro.Services...)
 	until := detailedUntil(in)
-	damaged, err := readMail(rs.History, in, until, findings.Add)
+	damaged, err := rs.readMail(in, until, findings.Add)
 
 	r := findings.BuildReport(VotingRegions(ro, in))
 	if damaged > 0 {
@@ -156,7 +156,7 @@ func (rs *Records) Canaries(id, domain string) (write func(io.Writer) error, err
 
 	return func(w io.Writer) error {
 		table := report.NewCanaryTable(w, in, watch)
-		damaged, err := readMail(rs.History, in, in.MailUntil, table.Add)
+		damaged, err := rs.readMail(in, in.MailUntil, table.Add)
 		if damaged > 0 {
 			rs.Node.Log.Warn("the CSV lacks damaged test messages", "incident", id, "messages", damaged)
 		}
@@ -169,9 +169,14 @@ func (rs *Records) readWatch(in api.Incident) (report.Watch, error) {
 }
 
 // readMail passes an incident's canaries to add, one service after another, as far as they were sent before until.
-func readMail(h *history.History, in api.Incident, until time.Time, add func(history.Row)) (damaged int, err error) {
+func (r *replicator) readMail(in api.Incident, until time.Time, add func(history.Row)) (damaged int, err error) {
+	log := r.terms()
 	for _, service := range in.CountedServices() {
-		n, err := h.ReadCanaries(service, in.Onset, until, add)
+		n, err := r.History.ReadCanaries(service, in.Onset, until, func(row history.Row) {
+			if !log.WasElsewhere(service, in.Provider, row.Sent) {
+				add(row)
+			}
+		})
 		damaged += n
 		if err != nil {
 			return damaged, err

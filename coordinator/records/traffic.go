@@ -182,6 +182,8 @@ func (rs *Records) ReadIncidentTraffic(in api.Incident) (api.Traffic, error) {
 	if len(in.Inferred) > 0 {
 		newLanes = traffic.NewCoarseLanes
 	}
+
+	log := rs.Terms()
 	byDirection := map[roster.Direction]*traffic.Lanes{}
 	for _, name := range in.AllServices() {
 		s, err := rs.readService(name, t.Range, []api.Incident{in})
@@ -193,7 +195,11 @@ func (rs *Records) ReadIncidentTraffic(in api.Incident) (api.Traffic, error) {
 		if byDirection[direction] == nil {
 			byDirection[direction] = newLanes(t.Range)
 		}
-		add := func(c downtime.Canary) { byDirection[direction].Add(s, c) }
+		add := func(c downtime.Canary) {
+			if !log.WasElsewhere(name, in.Provider, c.Sent) {
+				byDirection[direction].Add(s, c)
+			}
+		}
 		if err := rs.History.ReadWithScans(name, t.From, t.To, add); err != nil {
 			return api.Traffic{}, err
 		}

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"mailquorum/setup"
 	"mailquorum/tests/fake/mailsim"
 )
 
@@ -65,14 +66,22 @@ func TestThePagesHaveTheEvidenceOfAllDomains(t *testing.T) {
 			}
 		}
 
-		// A domain that gets another gateway does not bring its held messages along.
+		// A domain gets another gateway. Its messages are evidence only about the one that they were sent through.
 		moved := customer.FindString(tested)
 		line := strings.TrimSuffix(moved, ".test") + ", outside: [outside-1, outside-2], gateway: "
-		b.Gateway.Set(mailsim.Normal)
 		b.edit(line+"acme", line+"globex")
-		b.apply()
-		time.Sleep(time.Minute)
-		b.wantText("/?find="+moved, "Globex and tenant.test")
-		b.wantNoText("/?find="+moved, "; "+untested, "not arrived; "+moved, "not arrived (a follow-up); "+moved)
+		b.applyFrom(b.Laptop, setup.Options{Force: true})
+		movedAt := time.Now().UTC().Format(time.RFC3339)
+		time.Sleep(5 * time.Minute)
+
+		lanes := b.askAsAnn("eu-west", "/?find="+moved, nil)
+		if !strings.Contains(lanes, "messages/"+moved+"-inbound") {
+			b.Errorf("the new gateway's lanes have no inbound message of %s", moved)
+		}
+		for _, row := range strings.Split(b.askAsAnn("eu-west", "/api/v1/canaries/"+incident+"?domain="+moved, nil), "\n")[1:] {
+			if sent, _, isRow := strings.Cut(row, ","); isRow && (sent > movedAt || strings.Contains(lanes, sent)) {
+				b.Errorf("this message is shown for the wrong gateway, after the move at %s: %s", movedAt, row)
+			}
+		}
 	})
 }

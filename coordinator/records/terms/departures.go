@@ -52,6 +52,14 @@ func (l Log) findDepartures(in api.Incident) map[string]api.Departure {
 	return departures
 }
 
+// WasElsewhere reports whether a service that a provider has had was with another at some time. The test
+// messages of that time are no evidence about that provider's incidents.
+func (l Log) WasElsewhere(service, provider string, at time.Time) bool {
+	then := l.At(at).providerOf(service)
+	hasHad := func(t Terms) bool { return t.providerOf(service) == provider }
+	return then != provider && then != "" && slices.ContainsFunc(l, hasHad)
+}
+
 // findStay returns when a service was moved to the provider that it had at some time, and when it was moved away. Each
 // is zero if the log has no such move.
 func (l Log) findStay(service string, at time.Time) (stay api.Range) {
