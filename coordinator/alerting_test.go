@@ -366,11 +366,11 @@ func TestMaintenanceSilencesOnlyFromItsStart(t *testing.T) {
 
 		s.run(1, works, works)
 		s.run(2, vote.Refused, works)
-		s.c.notifier.refreshAlerts(s.Context())
+		s.c.notifier.repeatTriggers(s.Context())
 		s.run(1, vote.Refused, works)
 		s.wantAlerts(firstAlert + " critical open")
 
-		// refreshAlerts is not called here: the window is announced because it holds an alert back.
+		// repeatTriggers is not called here: the window is announced because it holds an alert back.
 		s.run(17, works, works)
 		s.run(2, vote.Refused, works)
 		s.wantAlerts(firstAlert+" critical resolved", announcement)
@@ -392,7 +392,7 @@ func TestAPastMaintenanceIsAnnouncedForADayAndSilencesNothing(t *testing.T) {
 
 		for range 25 {
 			s.run(60, works, works)
-			s.c.notifier.refreshAlerts(s.Context())
+			s.c.notifier.repeatTriggers(s.Context())
 		}
 		s.run(1, works, works)
 		s.wantAlerts(announcement+"resolved", firstAlert+" critical resolved")
@@ -463,7 +463,7 @@ func TestASilenceOfDaysIsResolved(t *testing.T) {
 		}
 
 		time.Sleep(time.Until(r.Until))
-		s.c.notifier.refreshAlerts(s.Context())
+		s.c.notifier.repeatTriggers(s.Context())
 		time.Sleep(5 * time.Minute)
 		s.wantAlerts("mailquorum/test/silence/" + r.ID + "/1 info resolved")
 	})

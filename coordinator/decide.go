@@ -179,7 +179,7 @@ func (d *decider) decideProvider(now time.Time, p *provider, result *verdict.Res
 		return transitions
 	})
 
-	if m.IsOpen() { // summary and scope change between transitions
+	if m.IsOpen() { // summary and impacts change between transitions
 		n := m.Current()
 		apply := func(in api.Incident) api.Incident { return ApplyTransition(in, n) }
 		d.Store.UpdateIncident(api.IncidentID(n.Subject, n.Epoch), apply)

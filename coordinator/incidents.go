@@ -69,7 +69,7 @@ func ApplyTransition(in api.Incident, n incident.Transition) api.Incident {
 	return in
 }
 
-// namedProviders returns the suspects of a transition's scope, or else of its suspicions.
+// namedProviders returns the suspects of a transition's impacts, or else of its suspicions.
 func namedProviders(n incident.Transition) (providers []roster.Provider) {
 	for _, s := range n.Impacts {
 		providers = append(providers, s.Suspects...)

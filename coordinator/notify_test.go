@@ -101,7 +101,7 @@ func TestASilenceEndsNoAlert(t *testing.T) {
 	if _, err := c.AddRemark(silence); err != nil {
 		t.Fatal(err)
 	}
-	if c.notifier.refreshAlerts(t.Context()); to.sent != 1 {
+	if c.notifier.repeatTriggers(t.Context()); to.sent != 1 {
 		t.Errorf("reminders in a silence = %d, want 1: of the regional ticket, and not of the outage", to.sent)
 	}
 }

@@ -22,7 +22,7 @@ func (nf *notifier) runReminders(ctx context.Context) {
 		now := time.Now()
 		for _, in := range nf.Store.Incidents(0) {
 			failing := nf.listFailing(in)
-			for _, a := range nf.pipeline.ListAudiences(alertIDs(in.Alert, in.Alerts), failing) {
+			for _, a := range nf.pipeline.ListAlertedRooms(alertIDs(in.Alert, in.Alerts), failing) {
 				all.Go(func() { nf.tellRoom(ctx, now, in, a) })
 			}
 		}
@@ -42,7 +42,7 @@ func (nf *notifier) listFailing(in api.Incident) []string {
 }
 
 // findReminder returns the reminder that this coordinator should send to a chat room now, if there is one.
-func (nf *notifier) findReminder(now time.Time, in api.Incident, a notify.Audience) (notify.Event, bool) {
+func (nf *notifier) findReminder(now time.Time, in api.Incident, a notify.AlertedRoom) (notify.Event, bool) {
 	services := slices.DeleteFunc(a.Services, func(service string) bool {
 		return nf.Repeat[service] == 0 || nf.areSilenced(now, []string{service})
 	})
@@ -68,7 +68,7 @@ func (nf *notifier) findReminder(now time.Time, in api.Incident, a notify.Audien
 
 // tellRoom sends a chat room what this coordinator owes it about an alert now: who has acknowledged it, or else a
 // reminder.
-func (nf *notifier) tellRoom(ctx context.Context, now time.Time, in api.Incident, a notify.Audience) {
+func (nf *notifier) tellRoom(ctx context.Context, now time.Time, in api.Incident, a notify.AlertedRoom) {
 	acknowledgement, isAcknowledged := in.FindAcknowledgement(a.Alert.Sequence+1, a.Raised)
 	if !isAcknowledged {
 		if e, ok := nf.findReminder(now, in, a); ok {
@@ -85,7 +85,7 @@ func (nf *notifier) tellRoom(ctx context.Context, now time.Time, in api.Incident
 }
 
 func (nf *notifier) roomEvent(
-	now time.Time, in api.Incident, a notify.Audience, text wording.Notification,
+	now time.Time, in api.Incident, a notify.AlertedRoom, text wording.Notification,
 ) notify.Event {
 	e := notify.NewEvent(now, a.Alert, string(in.Level), nf.sourceOf(in.Subject), text)
 	e.Action = store.Trigger

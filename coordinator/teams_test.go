@@ -199,7 +199,7 @@ func window(from, until time.Duration, services ...string) terms.Window {
 
 func TestAWindowHoldsBackOnlyItsOwnTeamsAlert(t *testing.T) {
 	playTeams(t, []terms.Window{window(0, 10, "in")}, func(s *stage, in, out, both *team) {
-		s.c.notifier.refreshAlerts(s.Context())
+		s.c.notifier.repeatTriggers(s.Context())
 		s.run(1, works, works)
 		s.run(2, vote.Refused, vote.Refused)
 		in.want(s, notify.Silence)
@@ -216,7 +216,7 @@ func TestAWindowIsAnnouncedOnceWhenItBegins(t *testing.T) {
 		wait := func(minutes int, want ...string) {
 			s.Helper()
 			for range minutes {
-				s.c.notifier.refreshAlerts(s.Context())
+				s.c.notifier.repeatTriggers(s.Context())
 				time.Sleep(time.Minute)
 			}
 			for _, d := range []*team{in, out, both} {
@@ -235,7 +235,7 @@ func TestAWindowIsAnnouncedOnceWhenItBegins(t *testing.T) {
 
 func TestOnlyAnEditEndsAWindow(t *testing.T) {
 	playTeams(t, []terms.Window{window(0, 60, "in")}, func(s *stage, in, _, _ *team) {
-		s.c.notifier.refreshAlerts(s.Context())
+		s.c.notifier.repeatTriggers(s.Context())
 		id := s.c.Status().Silences[0].ID
 		_, err := s.c.AddRemark(api.Remark{Kind: api.End, Of: id, Author: "ann"})
 		if !errors.Is(err, api.ErrInvalid) || !strings.Contains(err.Error(), "edit the file") {

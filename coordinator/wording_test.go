@@ -50,13 +50,13 @@ func TestTheEndOfASilenceDoesNotRepeatItsStart(t *testing.T) {
 		if err != nil {
 			s.Fatal(err)
 		}
-		s.c.notifier.refreshAlerts(s.Context())
+		s.c.notifier.repeatTriggers(s.Context())
 		s.run(2, works, works)
 
 		if _, err := s.c.AddRemark(api.Remark{Kind: api.End, Of: silence.ID, Author: "bob"}); err != nil {
 			s.Fatal(err)
 		}
-		s.c.notifier.refreshAlerts(s.Context())
+		s.c.notifier.repeatTriggers(s.Context())
 		s.run(2, works, works)
 
 		const want = "Alerts for in are on again (bob ended the silence).\n"

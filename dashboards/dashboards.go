@@ -88,7 +88,7 @@ func selectAll(v *dashboard.QueryVariableBuilder) *dashboard.QueryVariableBuilde
 }
 
 // newIncidentAnnotation marks on each graph the times in which an incident was open, once for each value of a label.
-func newIncidentAnnotation(s scope, label string) *dashboard.AnnotationQueryBuilder {
+func newIncidentAnnotation(s selector, label string) *dashboard.AnnotationQueryBuilder {
 	return dashboard.NewAnnotationQueryBuilder().
 		Name("Incidents").
 		Datasource(datasource).

@@ -91,10 +91,10 @@ func families() map[string][]string {
 }
 
 var (
-	quoted   = regexp.MustCompile(`"[^"]*"`)
-	selector = regexp.MustCompile(`\b(mailquorum_\w+|up)\b(\{[^}]*\})?`)
-	grouping = regexp.MustCompile(`\b(?:by|without) ?\(([^)]*)\)`)
-	label    = regexp.MustCompile(`\w+`)
+	quoted     = regexp.MustCompile(`"[^"]*"`)
+	seriesName = regexp.MustCompile(`\b(mailquorum_\w+|up)\b(\{[^}]*\})?`)
+	grouping   = regexp.MustCompile(`\b(?:by|without) ?\(([^)]*)\)`)
+	label      = regexp.MustCompile(`\w+`)
 )
 
 // check checks the names in every selector and grouping of a query against the code.
@@ -103,7 +103,7 @@ func check(t *testing.T, where, query string) {
 	query = quoted.ReplaceAllString(query, `""`)
 
 	var seen []string
-	for _, m := range selector.FindAllStringSubmatch(query, -1) {
+	for _, m := range seriesName.FindAllStringSubmatch(query, -1) {
 		labels, exists := families()[m[1]]
 		if !exists {
 			t.Errorf("%s: no metric is named %s", where, m[1])

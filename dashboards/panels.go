@@ -185,13 +185,13 @@ const (
 		"regions together. It falls when a backlog drains. Refused messages are only in the graph of loss." + aboutAge
 )
 
-func newUptime(s scope, title, window string, width uint32) *stat.PanelBuilder {
+func newUptime(s selector, title, window string, width uint32) *stat.PanelBuilder {
 	return newFigure(panel{title, aboutUptime, ratio, width, 3, []query{{"uptime", s.uptime("job", window)}}}).
 		Decimals(2).
 		Thresholds(uptimeColors())
 }
 
-func newNotArrived(s scope, title string, width uint32) *stat.PanelBuilder {
+func newNotArrived(s selector, title string, width uint32) *stat.PanelBuilder {
 	share := []query{{"share", s.notArrived("job")}}
 	return newFigure(panel{title, aboutNotArrived, ratio, width, 3, share}).
 		Decimals(2).
@@ -221,7 +221,7 @@ func newLoss(title, legend, expr string) *timeseries.PanelBuilder {
 	}).Max(1).FillOpacity(8).NoValue("No test message has a result")
 }
 
-func newSuspects(s scope, width, height uint32) *statetimeline.PanelBuilder {
+func newSuspects(s selector, width, height uint32) *statetimeline.PanelBuilder {
 	return newTimeline(panel{
 		title: "Suspects",
 		description: "The providers that are suspected of causing a problem. If several are suspected at once, " +

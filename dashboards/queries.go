@@ -13,39 +13,39 @@ import (
 // The graphs must be right whether a direction is tested every two minutes or every four hours, and whether a step is
 // 15 seconds or an hour long.
 
-// scope is the label matchers that select what a dashboard shows.
-type scope string
+// selector is the label matchers that select what a dashboard shows.
+type selector string
 
 // of returns the selector of a metric, with some further matchers.
-func (s scope) of(metric string, matchers ...string) string {
+func (s selector) of(metric string, matchers ...string) string {
 	return metric + "{" + strings.Join(append([]string{string(s)}, matchers...), ",") + "}"
 }
 
 // wholeMonitor selects all series of the monitor that the viewer has selected.
-const wholeMonitor scope = `job=~"$job"`
+const wholeMonitor selector = `job=~"$job"`
 
-func (s scope) severity(by string) string {
+func (s selector) severity(by string) string {
 	return fmt.Sprintf("max by (%s) (%s)", by, s.of("mailquorum_service_severity"))
 }
 
 // uptime is rounded down to four digits, so that 100 % means no downtime at all, as on the status page.
-func (s scope) uptime(by, window string) string {
+func (s selector) uptime(by, window string) string {
 	return fmt.Sprintf("floor(10000 * min by (%s) (%s) + 1e-6) / 10000",
 		by, s.of("mailquorum_uptime_ratio", `window="`+window+`"`))
 }
 
 // notArrived returns that share of the last day's scheduled messages.
-func (s scope) notArrived(by string) string {
+func (s selector) notArrived(by string) string {
 	const metric = "mailquorum_last_day_canaries"
 	return fmt.Sprintf("max by (%[1]s) (\n  sum by (instance, %[1]s) (%[2]s)\n  / sum by (instance, %[1]s) (%[3]s)\n)",
 		by, s.of(metric, `fate="not_arrived"`), s.of(metric))
 }
 
-func (s scope) percentile(by string, p int) string {
+func (s selector) percentile(by string, p int) string {
 	return fmt.Sprintf("max by (%s) (%s)", by, s.of("mailquorum_last_day_latency_seconds", fmt.Sprintf(`percentile="%d"`, p)))
 }
 
-func (s scope) sinceLastArrival(by string) string {
+func (s selector) sinceLastArrival(by string) string {
 	return fmt.Sprintf("clamp_min(time() - max by (%s) (%s), 0)", by, s.of("mailquorum_last_arrival_timestamp_seconds"))
 }
 
@@ -80,7 +80,7 @@ func overWindow(minutes int, query func(window string) string) string {
 
 // deliveryTimes returns how long the newest message has taken on each route from each region. It lasts until the next
 // result, however far away that is, and is absent while the route's mail fails.
-func (s scope) deliveryTimes() string {
+func (s selector) deliveryTimes() string {
 	latency := s.of("mailquorum_last_arrival_latency_seconds")
 	return fmt.Sprintf("(\n  (avg_over_time(%s[$__interval]) or %s)\n  and %s\n)",
 		latency, acrossRestart(latency), s.workingRoutes(wording.SeverityStopped))
@@ -88,7 +88,7 @@ func (s scope) deliveryTimes() string {
 
 // workingRoutes returns the routes whose last message has arrived, if their region's view has been better than a
 // severity throughout the step. Among many domains, most are known to fail long before their next message is sent.
-func (s scope) workingRoutes(below wording.Severity) string {
+func (s selector) workingRoutes(below wording.Severity) string {
 	return fmt.Sprintf("(%s == 1\n    unless on (service, region) %s >= %d)",
 		acrossRestart(s.of("mailquorum_route_up")), maxInStep("service, region", s.of("mailquorum_region_severity")), below)
 }
@@ -98,7 +98,7 @@ const lossMinutes = 30
 
 // loss returns the share of the scheduled messages that were refused or have passed their deadline. In a window without
 // such a message it is 0 if mail works, and otherwise absent.
-func (s scope) loss(by string) string {
+func (s selector) loss(by string) string {
 	count := func(window, outcomes string) string {
 		return fmt.Sprintf("sum by (%s) (increase(%s[%s]))",
 			by, s.of("mailquorum_canary_outcomes_total", `outcome=~"`+outcomes+`"`), window)

@@ -289,7 +289,7 @@ func isChatRoom(d Destination) bool {
 	return ok && room.IsChatRoom()
 }
 
-// Forgetful is a Destination that loses its alerts when it restarts. See Pipeline.Refresh.
+// Forgetful is a Destination that loses its alerts when it restarts. See Pipeline.RepeatTrigger.
 type Forgetful interface{ Forgets() bool }
 
 func isForgetful(d Destination) bool {

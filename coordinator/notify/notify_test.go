@@ -160,8 +160,8 @@ func TestForgetfulDestinationsGetAlertsAgain(t *testing.T) {
 	}
 	remind := func(what string, n int) {
 		t.Helper()
-		if p.Refresh(t.Context(), alertID(1)); len(told.got) != n {
-			t.Errorf("reminders in all, after Refresh %s = %d, want %d", what, len(told.got), n)
+		if p.RepeatTrigger(t.Context(), alertID(1)); len(told.got) != n {
+			t.Errorf("reminders in all, after RepeatTrigger %s = %d, want %d", what, len(told.got), n)
 		}
 	}
 	st.Note(store.Change{Jobs: []store.Job{notify.TriggerJob(time.Now(), event(alertID(1)))}})

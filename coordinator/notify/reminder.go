@@ -18,8 +18,8 @@ import (
 // reminderGrace is how late a reminder may be, so that the next coordinators can stand in for one that fails.
 const reminderGrace = 10 * time.Minute
 
-// Audience is a chat room that has accepted an alert.
-type Audience struct {
+// AlertedRoom is a chat room that has accepted an alert.
+type AlertedRoom struct {
 	Room     Destination
 	Alert    api.AlertID
 	Since    time.Time // when the room accepted the alert
@@ -27,9 +27,9 @@ type Audience struct {
 	Services []string  // whose alerts the room gets
 }
 
-// ListAudiences returns the chat rooms that have accepted one of an incident's alerts, each with the last of those.
+// ListAlertedRooms returns the chat rooms that have accepted one of an incident's alerts, each with the last of those.
 // services are the ones that the incident may concern.
-func (p *Pipeline) ListAudiences(alerts []api.AlertID, services []string) (out []Audience) {
+func (p *Pipeline) ListAlertedRooms(alerts []api.AlertID, services []string) (out []AlertedRoom) {
 	for _, room := range p.destinations {
 		if !isChatRoom(room) {
 			continue
@@ -38,7 +38,7 @@ func (p *Pipeline) ListAudiences(alerts []api.AlertID, services []string) (out [
 		for _, alert := range slices.Backward(alerts) {
 			receipts := p.cfg.Store.ListReceipts(alert)
 			if since := firstAccepted(receipts, room); !since.IsZero() {
-				out = append(out, Audience{room, alert, since, firstAccepted(receipts, nil), p.selectAlerted(room, services)})
+				out = append(out, AlertedRoom{room, alert, since, firstAccepted(receipts, nil), p.selectAlerted(room, services)})
 				break
 			}
 		}
@@ -74,7 +74,7 @@ func (p *Pipeline) selectAlerted(to Destination, services []string) []string {
 
 // DueReminder returns when a reminder became due that this coordinator should send now, given the time between two
 // reminders. It returns false if there is none. Call it at the start of each period of MinuteTurns, by the clock.
-func (p *Pipeline) DueReminder(now time.Time, a Audience, repeat time.Duration) (due time.Time, ok bool) {
+func (p *Pipeline) DueReminder(now time.Time, a AlertedRoom, repeat time.Duration) (due time.Time, ok bool) {
 	if !p.isMyMinute(now) || now.Sub(a.Since) < repeat {
 		return time.Time{}, false
 	}
@@ -91,7 +91,7 @@ func (p *Pipeline) DueReminder(now time.Time, a Audience, repeat time.Duration) 
 
 // IsAcknowledgementDue reports whether this coordinator should tell a room now that its alert has been acknowledged.
 // Call it like DueReminder.
-func (p *Pipeline) IsAcknowledgementDue(now time.Time, a Audience) bool {
+func (p *Pipeline) IsAcknowledgementDue(now time.Time, a AlertedRoom) bool {
 	sent := sentReceipts(p.cfg.Store.ListReceipts(a.Alert), store.AcknowledgementID(a.Alert), a.Room)
 	return len(sent) == 0 && p.isMyMinute(now)
 }
@@ -105,18 +105,18 @@ func (p *Pipeline) isMyMinute(now time.Time) bool {
 }
 
 // Remind sends a reminder, and blocks for up to AttemptLasts.
-func (p *Pipeline) Remind(ctx context.Context, a Audience, e Event) {
+func (p *Pipeline) Remind(ctx context.Context, a AlertedRoom, e Event) {
 	p.sendToRoom(ctx, a, store.ReminderID(a.Alert), e)
 }
 
 // SendAcknowledgement tells a room who has acknowledged its alert, and blocks for up to AttemptLasts.
-func (p *Pipeline) SendAcknowledgement(ctx context.Context, a Audience, e Event) {
+func (p *Pipeline) SendAcknowledgement(ctx context.Context, a AlertedRoom, e Event) {
 	p.sendToRoom(ctx, a, store.AcknowledgementID(a.Alert), e)
 }
 
 // sendToRoom publishes a receipt unless the room has certainly not accepted the message, because a missed one does less
 // harm than a second copy.
-func (p *Pipeline) sendToRoom(ctx context.Context, a Audience, id store.JobID, e Event) {
+func (p *Pipeline) sendToRoom(ctx context.Context, a AlertedRoom, id store.JobID, e Event) {
 	ctx, done := p.outliveShutdown(ctx)
 	defer done()
 

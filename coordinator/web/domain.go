@@ -86,7 +86,7 @@ func (g regionSight) HasStage() bool { return g.Fresh && g.Vote.Stage != 0 && g.
 // HasDetails reports whether there is more to say than Condition.
 func (g regionSight) HasDetails() bool { return g.Text != g.Condition || g.HasStage() || g.Reply != "" }
 
-// event is an incident or an episode in the list below the lanes.
+// event is an incident or a joined gap in the list below the lanes.
 type event struct {
 	api.Range
 	Class       string // of its band
@@ -125,7 +125,7 @@ func (s *server) describeDomain(f frame, st api.Status, d api.Domain, view viewe
 	}
 	part.Chart = drawLatency(part.Axis, lines, spans)
 
-	part.addEvents(incidents, drawer.episodes)
+	part.addEvents(incidents, drawer.joinedGaps)
 	return part
 }
 
@@ -251,15 +251,15 @@ func describeAgreement(v api.Service) string {
 	return fmt.Sprintf("%d of %d regions see it now, and %d must agree.", seeing, v.N, v.Quorum)
 }
 
-// addEvents lists the incidents, which must be sorted as Source.Incidents has them, and then the newest episodes, as
+// addEvents lists the incidents, which must be sorted as Source.Incidents has them, and then the newest joined gaps, as
 // far as there is room.
-func (p *lanesCard) addEvents(incidents []api.Incident, episodes []episode) {
+func (p *lanesCard) addEvents(incidents []api.Incident, joinedGaps []joinedGap) {
 	var events []event
 	for _, in := range incidents {
 		events = append(events, describeIncidentEvent(in, p.View.Now))
 	}
-	for _, e := range slices.Backward(episodes) {
-		events = append(events, describeEpisode(e, p.Traffic.Range, p.View.Now))
+	for _, e := range slices.Backward(joinedGaps) {
+		events = append(events, describeJoinedGap(e, p.Traffic.Range, p.View.Now))
 	}
 
 	p.MoreEvents = max(0, len(events)-maxEvents)
@@ -267,8 +267,8 @@ func (p *lanesCard) addEvents(incidents []api.Incident, episodes []episode) {
 	slices.SortStableFunc(p.Events, func(a, b event) int { return a.From.Compare(b.From) })
 }
 
-// describeEpisode words an episode. It may go on beyond the time that is shown.
-func describeEpisode(e episode, shown api.Range, now time.Time) event {
+// describeJoinedGap words a joined gap. It may go on beyond the time that is shown.
+func describeJoinedGap(e joinedGap, shown api.Range, now time.Time) event {
 	text := event{Range: e.Range, Class: "own", Title: "In " + shortNames(e.regions) + ", " + e.reason() + "."}
 	switch hasBegun, goesOn := !e.From.After(shown.From), shown.To.Sub(e.To) < time.Minute; {
 	case hasBegun && goesOn:

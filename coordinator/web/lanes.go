@@ -111,10 +111,10 @@ func describeFate(c api.Canary) string {
 // laneDrawer draws the directions of one page on one axis.
 type laneDrawer struct {
 	timeAxis
-	root     string
-	episodes []episode            // the gaps of all directions
-	hostGaps map[string][]api.Gap // by region: those of any direction that stop all of its mail
-	labelled map[time.Time]bool   // the alerts and episodes that an earlier direction names
+	root       string
+	joinedGaps []joinedGap          // the gaps of all directions
+	hostGaps   map[string][]api.Gap // by region: those of any direction that stop all of its mail
+	labelled   map[time.Time]bool   // the alerts and joined gaps that an earlier direction names
 
 	// zoom returns the link of a slot that has several test messages. If it is nil, the slot leads to its worst.
 	zoom func(slot api.Range) string
@@ -126,11 +126,11 @@ type laneDrawer struct {
 // newLaneDrawer returns a drawer for the directions of some traffic. alerts are those of all directions.
 func newLaneDrawer(f frame, t api.Traffic, alerts []time.Time) *laneDrawer {
 	return &laneDrawer{
-		timeAxis: timeAxis{t.From, t.To.In(f.Now.Location())},
-		root:     f.Root,
-		episodes: findEpisodes(t, alerts),
-		hostGaps: findHostGaps(t),
-		labelled: map[time.Time]bool{},
+		timeAxis:   timeAxis{t.From, t.To.In(f.Now.Location())},
+		root:       f.Root,
+		joinedGaps: joinGaps(t, alerts),
+		hostGaps:   findHostGaps(t),
+		labelled:   map[time.Time]bool{},
 	}
 }
 
@@ -181,7 +181,7 @@ func (d *laneDrawer) draw(t api.DirectionTraffic, regions []string, alerts []tim
 		l := lane{Region: region, Bands: slices.Clip(across), Alerts: alertPositions, Bars: d.drawBars(t, region, now)}
 		own := slices.DeleteFunc(slices.Clone(t.Lanes[region].Gaps), isOfHost)
 		for _, g := range append(own, d.hostGaps[region]...) {
-			e := findEpisode(d.episodes, g)
+			e := findJoinedGap(d.joinedGaps, g)
 			b := d.drawGap(g, e, now)
 			l.Bands = append(l.Bands, b)
 			d.addLabel(&c, e.From, b.X+b.Width/2, e.label())
@@ -224,7 +224,7 @@ func (d *laneDrawer) drawSpan(s api.Span, now time.Time) band {
 	return b
 }
 
-func (d *laneDrawer) drawGap(g api.Gap, e episode, now time.Time) band {
+func (d *laneDrawer) drawGap(g api.Gap, e joinedGap, now time.Time) band {
 	b := band{bar: d.drawRange(g.Range), Class: "own", Title: formatTimes(g.Range, now) + ": " + e.reason()}
 	if g.Excuse == "" {
 		b.Class = "unreadable"
@@ -311,63 +311,63 @@ func markTabStops(bars []messageBar) {
 	}
 }
 
-// episode is a time in which some regions had gaps for one reason, in any direction.
-type episode struct {
+// joinedGap is a time in which some regions had gaps for one reason, in any direction.
+type joinedGap struct {
 	api.Gap
 	regions  []string
 	hasAlert bool // one was sent at about that time, for whatever reason
 }
 
-// findEpisodes joins the gaps of all lanes that have one reason and are near each other. It returns the oldest first.
-func findEpisodes(t api.Traffic, alerts []time.Time) (episodes []episode) {
-	var all []episode
+// joinGaps joins the gaps of all lanes that have one reason and are near each other. It returns the oldest first.
+func joinGaps(t api.Traffic, alerts []time.Time) (joinedGaps []joinedGap) {
+	var all []joinedGap
 	for _, direction := range t.Directions {
 		for region, l := range direction.Lanes {
 			for _, g := range l.Gaps {
-				all = append(all, episode{Gap: g, regions: []string{region}})
+				all = append(all, joinedGap{Gap: g, regions: []string{region}})
 			}
 		}
 	}
-	slices.SortFunc(all, func(a, b episode) int {
+	slices.SortFunc(all, func(a, b joinedGap) int {
 		return cmp.Or(a.From.Compare(b.From), cmp.Compare(a.Excuse, b.Excuse), cmp.Compare(a.regions[0], b.regions[0]))
 	})
 
 	const near = 10 * time.Minute
 	for _, e := range all {
-		i := slices.IndexFunc(episodes, func(earlier episode) bool {
+		i := slices.IndexFunc(joinedGaps, func(earlier joinedGap) bool {
 			return earlier.Excuse == e.Excuse && e.From.Sub(earlier.To) < near
 		})
 		if i < 0 {
-			episodes = append(episodes, e)
+			joinedGaps = append(joinedGaps, e)
 			continue
 		}
-		episodes[i].To = instant.Max(episodes[i].To, e.To)
-		episodes[i].regions = appendNew(episodes[i].regions, e.regions[0])
+		joinedGaps[i].To = instant.Max(joinedGaps[i].To, e.To)
+		joinedGaps[i].regions = appendNew(joinedGaps[i].regions, e.regions[0])
 	}
 
-	for i, e := range episodes {
+	for i, e := range joinedGaps {
 		slices.Sort(e.regions)
-		episodes[i].hasAlert = slices.ContainsFunc(alerts, api.Range{From: e.From, To: e.To.Add(near)}.Contains)
+		joinedGaps[i].hasAlert = slices.ContainsFunc(alerts, api.Range{From: e.From, To: e.To.Add(near)}.Contains)
 	}
-	return episodes
+	return joinedGaps
 }
 
-// findEpisode returns the episode that a gap is a part of.
-func findEpisode(episodes []episode, g api.Gap) episode {
-	hasGap := func(e episode) bool { return e.Excuse == g.Excuse && e.Overlaps(g.Range) }
-	return episodes[slices.IndexFunc(episodes, hasGap)]
+// findJoinedGap returns the joined gap that a gap is a part of.
+func findJoinedGap(joinedGaps []joinedGap, g api.Gap) joinedGap {
+	hasGap := func(e joinedGap) bool { return e.Excuse == g.Excuse && e.Overlaps(g.Range) }
+	return joinedGaps[slices.IndexFunc(joinedGaps, hasGap)]
 }
 
 // reason says what was wrong, as a clause.
-func (e episode) reason() string {
+func (e joinedGap) reason() string {
 	if e.Excuse == "" {
 		return "the mailbox could not be read"
 	}
 	return excuse.Describe(e.Excuse)
 }
 
-// label names the episode in a few words.
-func (e episode) label() string {
+// label names the joined gap in a few words.
+func (e joinedGap) label() string {
 	var what string
 	switch e.Excuse {
 	case "":

@@ -22,7 +22,7 @@ type SilenceFacts struct {
 	Untested     MailFlows // those that the monitor cannot test
 }
 
-func (s SilenceFacts) scope() string {
+func (s SilenceFacts) target() string {
 	switch {
 	case s.Mail == nil:
 		return "all domains"
@@ -37,7 +37,7 @@ func (s SilenceFacts) scope() string {
 // Started announces that no alerts are sent. It names the host, because a stolen key can sign a silence too.
 func (s SilenceFacts) Started() Notification {
 	const layout = "2006-01-02 15:04 MST"
-	lead := fmt.Sprintf("Alerts for %s are off until %s.", s.scope(), timeOfDay(s.Until, s.Now))
+	lead := fmt.Sprintf("Alerts for %s are off until %s.", s.target(), timeOfDay(s.Until, s.Now))
 	origin := fmt.Sprintf("This %s was entered by %q, through %s.", s.Kind, s.Author, s.Host)
 	ending := "To end it early, run `" + s.EndHint() +
 		"`. If nobody in your team entered it, a password or key has been stolen."
@@ -51,13 +51,13 @@ func (s SilenceFacts) Started() Notification {
 	details := paragraphOf(onlyIf(len(s.Mail.domains()) > 2, "It covers "+someOf(s.Mail.domains())+"."),
 		onlyIf(s.Text != "", "The reason given: "+s.Text))
 	if s.IsRetroactive() {
-		lead = "A past maintenance was recorded for " + s.scope() + "."
-		return newNotification("Past maintenance: "+s.scope(), []string{lead}, paragraphOf("It lasted "+times, details),
+		lead = "A past maintenance was recorded for " + s.target() + "."
+		return newNotification("Past maintenance: "+s.target(), []string{lead}, paragraphOf("It lasted "+times, details),
 			"Downtime in that window may no longer count against the SLA. Alerts stay on. "+
 				"If nobody in your team entered it, a password or key has been stolen.").adding(origin)
 	}
 
-	return newNotification("Alerts are off: "+s.scope(), []string{lead},
+	return newNotification("Alerts are off: "+s.target(), []string{lead},
 		paragraphOf("The "+s.Kind+" lasts "+times, details),
 		"Monitoring goes on. An incident that is still open at the end sends its alert then.", ending,
 	).adding(origin)
@@ -67,7 +67,7 @@ func (s SilenceFacts) Started() Notification {
 func (s SilenceFacts) Ended() Notification {
 	if s.IsRetroactive() {
 		return newNotification("Resolved: past maintenance",
-			[]string{"The notice of a past maintenance for " + s.scope() + " closes after a day. The window stays recorded."})
+			[]string{"The notice of a past maintenance for " + s.target() + " closes after a day. The window stays recorded."})
 	}
 
 	how := fmt.Sprintf("this %s is over", s.Kind)
@@ -75,11 +75,11 @@ func (s SilenceFacts) Ended() Notification {
 		how = fmt.Sprintf("%s ended the %s", s.EndedBy, s.Kind)
 	}
 
-	title := "Alerts are on again: " + s.scope()
-	lead := fmt.Sprintf("Alerts for %s are on again", s.scope())
+	title := "Alerts are on again: " + s.target()
+	lead := fmt.Sprintf("Alerts for %s are on again", s.target())
 	if s.IsOverlapped {
-		title = fmt.Sprintf("A %s has ended: %s", s.Kind, s.scope())
-		lead = fmt.Sprintf("Some alerts for %s stay off, because another silence still applies", s.scope())
+		title = fmt.Sprintf("A %s has ended: %s", s.Kind, s.target())
+		lead = fmt.Sprintf("Some alerts for %s stay off, because another silence still applies", s.target())
 	}
 
 	n := newNotification(title, []string{lead + " (" + how + ").", lead + "."})
@@ -107,12 +107,12 @@ func (n Notification) WithSilences(silences []SilenceFacts) Notification {
 	var sentences []string
 	for _, s := range silences {
 		sentences = append(sentences, fmt.Sprintf("A %s keeps the alerts for %s off until %s, even if mail stops again.",
-			s.Kind, s.scope(), timeOfDay(s.Until, s.Now))+onlyIf(!s.IsFromFile(), " To end it, run `"+s.EndHint()+"`."))
+			s.Kind, s.target(), timeOfDay(s.Until, s.Now))+onlyIf(!s.IsFromFile(), " To end it, run `"+s.EndHint()+"`."))
 	}
 	n.Details = slices.Concat(api.Shorten(sentences, "`mailquorum status` lists %d more."), n.Details)
 
 	last := slices.MaxFunc(silences, func(a, b SilenceFacts) int { return a.Until.Compare(b.Until) })
-	n.Summary = n.adding("Alerts for " + last.scope() + " stay off until " + timeOfDay(last.Until, last.Now) + ".").Summary
+	n.Summary = n.adding("Alerts for " + last.target() + " stay off until " + timeOfDay(last.Until, last.Now) + ".").Summary
 	return n
 }
 

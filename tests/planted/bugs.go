@@ -239,7 +239,7 @@ var otherBugs = []bug{
 	{
 		name:     "wiring: no alert is refreshed",
 		file:     "coordinator/coordinator.go",
-		old:      `c.notifier.refreshAlerts)`,
+		old:      `c.notifier.repeatTriggers)`,
 		new:      `func(context.Context){})`,
 		packages: "./coordinator",
 		run:      "^TestARunningCoordinatorTellsAndRemindsANewDestination$",

@@ -98,9 +98,9 @@ func Open(path string, log *slog.Logger) (*History, error) {
 	return newInFile(file, log), nil
 }
 
-// Refresh returns h, unless its file has shown damage or has been removed or replaced. Then it closes h, and returns a
-// history with a sound file, or an error like Open.
-func (h *History) Refresh(log *slog.Logger) (*History, error) {
+// ReopenIfLost returns h, unless its file has shown damage or has been removed or replaced. Then it closes h, and
+// returns a history with a sound file, or an error like Open.
+func (h *History) ReopenIfLost(log *slog.Logger) (*History, error) {
 	file, ok := h.backend.(*sqlite.Database)
 	if !ok || !file.MustReopen() {
 		return h, nil
@@ -154,7 +154,8 @@ func (h *History) DamageError() error {
 	return nil
 }
 
-// HasShownDamage reports whether the file in use has shown damage, so that Refresh would replace it. It does not block.
+// HasShownDamage reports whether the file in use has shown damage, so that ReopenIfLost would replace it. It does not
+// block.
 func (h *History) HasShownDamage() bool {
 	file, ok := h.file()
 	return ok && file.HasShownDamage()
