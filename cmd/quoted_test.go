@@ -21,7 +21,8 @@ import (
 	"mailquorum/tests/fake/pagersim"
 )
 
-// twoDomains is the README's file for one host, with a second domain and a zone. Alerts and tickets reach the chat room.
+// twoDomains is the reference file for one host, with a second domain and a zone. Alerts and tickets reach the chat
+// room.
 const twoDomains = `name: demo
 zone: Asia/Tokyo
 accounts:

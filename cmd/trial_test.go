@@ -11,7 +11,7 @@ import (
 	"mailquorum/tests/fake/mailsim"
 )
 
-// trialFile is the README's file without a pager.
+// trialFile is the reference file without a pager.
 const trialFile = `name: demo
 accounts:
   inside: {username: canary@example.test, smtp: mail.tenant.test, imap: mail.tenant.test}

@@ -45,7 +45,7 @@ func newStory(out io.Writer, dir string, domains int) (s *story, err error) {
 	time.Sleep(time.Until(storyStart))
 
 	s = &story{out: out, domains: domains}
-	file := cluster.ReadmeFile
+	file := cluster.ReferenceFile
 	if domains > 1 {
 		file = strings.ReplaceAll(cluster.CustomersFile(domains), "gateway: acme", "gateway: mimecast")
 	}
@@ -88,7 +88,7 @@ func (s *story) startHosts(ctx context.Context) error {
 
 func (s *story) playSetup(ctx context.Context) error {
 	s.printHeading("One file describes the monitor")
-	for line := range strings.Lines(cluster.ReadmeFile) {
+	for line := range strings.Lines(cluster.ReferenceFile) {
 		fmt.Fprint(s.out, "  ", line)
 	}
 

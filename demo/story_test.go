@@ -124,8 +124,8 @@ func TestTheDemoUsesTheFileOfTheReadme(t *testing.T) {
 	)
 	file := regexp.MustCompile(" *#.*").ReplaceAllString(readmeBlock(t, "yaml"), "")
 
-	if want := simulated.Replace(file); !slices.Equal(strings.Fields(cluster.ReadmeFile), strings.Fields(want)) {
-		t.Errorf("the demo's file is\n%s\nbut that of the README, with the simulated names, is\n%s", cluster.ReadmeFile, want)
+	if want := simulated.Replace(file); !slices.Equal(strings.Fields(cluster.ReferenceFile), strings.Fields(want)) {
+		t.Errorf("the demo's file is\n%s\nbut that of the README, with the simulated names, is\n%s", cluster.ReferenceFile, want)
 	}
 }
 

@@ -15,7 +15,7 @@ type figures struct {
 	text string
 }
 
-// cells returns the cells of the first row that begins with a text. The rows of the README's file come before those
+// cells returns the cells of the first row that begins with a text. The rows of the reference file come before those
 // of other monitors.
 func (f figures) cells(beginning string) []string {
 	for line := range strings.Lines(f.text) {

@@ -14,7 +14,7 @@ import (
 )
 
 const (
-	firstIncident    = "delivery/mimecast/1" // with ReadmeFile
+	firstIncident    = "delivery/mimecast/1" // with ReferenceFile
 	acknowledgedMark = "info: *Acknowledged: "
 	silenceEndMark   = "resolved: *Alerts are on again"
 )
@@ -69,7 +69,7 @@ func TestATeamWithoutAPagerAcknowledges(t *testing.T) {
 }
 
 func TestAnAcknowledgementSaysThatItDoesNotReachThePager(t *testing.T) {
-	inBubble(t, ReadmeFile, func(b *bubble) {
+	inBubble(t, ReferenceFile, func(b *bubble) {
 		b.Gateway.Set(mailsim.Hold)
 		b.awaitRoomAlert()
 		time.Sleep(time.Minute)

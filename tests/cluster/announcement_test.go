@@ -11,14 +11,14 @@ import (
 	"mailquorum/internal/api"
 )
 
-// TestAnAnnouncementIsPublicUntilItIsEnded has the README's file with a second domain. Mail works throughout.
+// TestAnAnnouncementIsPublicUntilItIsEnded has the reference file with a second domain. Mail works throughout.
 func TestAnAnnouncementIsPublicUntilItIsEnded(t *testing.T) {
 	const (
 		all, own, other = "/public/", "/public/domains/example.test/", "/public/domains/shop.test/"
 		outlook         = "Outlook cannot connect."
 		shop            = "  shop.test: {account: inside, address: canary@shop.test, outside: [relay]}\n"
 	)
-	inBubble(t, edited(ReadmeFile, "destinations:", shop+"destinations:"), func(b *bubble) {
+	inBubble(t, edited(ReferenceFile, "destinations:", shop+"destinations:"), func(b *bubble) {
 		want := func(isWanted bool, words string, paths ...string) {
 			b.Helper()
 			for _, path := range paths {

@@ -13,7 +13,7 @@ import (
 	"mailquorum/tests/fake/mailsim"
 )
 
-// backlogFile is the README's file without its controls, which take half of the CPU time.
+// backlogFile is the reference file without its controls, which take half of the CPU time.
 var backlogFile = edited(dayFile, "ticket: [room, tickets]", "ticket: [tickets]")
 
 const firstOutage = "delivery/acme/1"

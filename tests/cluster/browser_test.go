@@ -59,10 +59,10 @@ var scenes = map[string]scene{
 	"domain": {"pages.mjs", pathFile, "15 02:48"},
 	"many":   {"pages.mjs", CustomersFile(12), "15 02:48"},
 
-	"readme": {"lanes.mjs", ReadmeFile, "15 07:50"},
+	"readme": {"lanes.mjs", ReferenceFile, "15 07:50"},
 	"one":    {"lanes.mjs", File[:strings.Index(File, "  us-east:")], "15 09:00"},
 	"nine":   {"lanes.mjs", File + MoreRegions + "  af-south: {}\n  ap-northeast: {}\n  ca-central: {}\n  me-south: {}\n", "15 09:00"},
-	"yesterday": {"lanes.mjs", edited(ReadmeFile,
+	"yesterday": {"lanes.mjs", edited(ReferenceFile,
 		"domains:\n", "  c001: {username: c001@c001.test, smtp: mail.tenant.test, imap: mail.tenant.test}\ndomains:\n",
 		"destinations:", "  c001.test: {account: c001}\ndestinations:"), "14 13:00"},
 }

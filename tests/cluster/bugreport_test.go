@@ -48,7 +48,7 @@ func (b *bubble) wantInBugReport(region string, patterns ...string) (text string
 	return text
 }
 
-// plantedFile is the README's file, in which each name that a person can choose is a unique word that begins with zq.
+// plantedFile is the reference file, in which each name that a person can choose is a unique word that begins with zq.
 const plantedFile = `name: zqmonitor # zqcomment
 accounts:
   zqinside: {username: canary@example.test, smtp: mail.tenant.test, imap: mail.tenant.test, provider: zqprovider, hello: zqhello.zqcompany.test}
@@ -126,7 +126,7 @@ func TestABugReportHasNoPlantedWord(t *testing.T) {
 }
 
 func TestABugReportSaysWhyThereWasNoAlert(t *testing.T) {
-	inBubble(t, ReadmeFile, func(b *bubble) {
+	inBubble(t, ReferenceFile, func(b *bubble) {
 		time.Sleep(30 * time.Minute)
 		text := b.wantInBugReport("eu-west", `of mailquorum test`, `gateway: mimecast`, `for: 2m`, `There was no incident`,
 			`domain-1-inbound with a PDF, region-\d: delivered`, `hop at .* by host-\d`, `reply: 250`)

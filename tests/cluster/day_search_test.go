@@ -17,7 +17,7 @@ import (
 
 var dayCount = flag.Int("days", 1, "how many random days TestSearchDays and TestSearchCommands play")
 
-// TestSearchDays plays random days with the README's file and the default timing. A day has three
+// TestSearchDays plays random days with the reference file and the default timing. A day has three
 // troubles in a row: faults of the providers, faults of our own, and both at once. Four days of five have
 // a slow neighbour, and most queues leave a backlog. The checks are in day_checks_test.go.
 // It prints a failing day, for use in testdata/days. With -v it ends with the share of the charged minutes that went to a

@@ -16,7 +16,7 @@ import (
 	"mailquorum/tests/fake/mailsim"
 )
 
-// dayFile is the README's file without its controls. Their handshakes would take half of the CPU time, and
+// dayFile is the reference file without its controls. Their handshakes would take half of the CPU time, and
 // no fault of a day makes them fail. Tickets go to a chat room and by mail.
 var dayFile = edited(relayFile, `controls: ["tls://control-1.test", "tls://control-2.test", "tls://control-3.test"]`+"\n", "",
 	"destinations:\n", "destinations:\n  tickets: {type: mail, to: spare@outside-1.test}\n",

@@ -98,7 +98,7 @@ func TestThePingsGoOnWhileNoAlertIsDue(t *testing.T) {
 }
 
 func TestThePingsGoOnIfAnotherDestinationHasTheAlert(t *testing.T) {
-	withDeadManSwitch(t, edited(ReadmeFile, "ticket: [tickets]", "ticket: [tickets, on-call]"), func(b *bubble, wantPings func(bool, int)) {
+	withDeadManSwitch(t, edited(ReferenceFile, "ticket: [tickets]", "ticket: [tickets, on-call]"), func(b *bubble, wantPings func(bool, int)) {
 		b.Room.Refusal.Store(http.StatusGone)
 		b.Gateway.Set(mailsim.Hold)
 		b.awaitWaitingAlert()

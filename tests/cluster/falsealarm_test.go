@@ -14,7 +14,7 @@ import (
 	"mailquorum/tests/fake/mailsim"
 )
 
-// TestAPersonMarksAFalseAlarm plays the README's setup, with a rule at the gateway that holds only the test messages.
+// TestAPersonMarksAFalseAlarm plays the reference file, with a rule at the gateway that holds only the test messages.
 func TestAPersonMarksAFalseAlarm(t *testing.T) {
 	const id, reason = "delivery/acme/1", "rule 17 held only our own mail"
 	inBubble(t, relayFile+contracts, func(b *bubble) {

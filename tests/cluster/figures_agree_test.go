@@ -35,7 +35,7 @@ func TestAClosedPortDoesNotRewriteTheFirstFault(t *testing.T) {
 // Most follow-ups are sent in the first minutes of an outage, and a queue delivers those first. So a count that includes
 // them tells the users that half of the backlog has arrived when a tenth has.
 func TestTheBacklogsProgressIsThatOfEvenlySentMail(t *testing.T) {
-	inBubble(t, ReadmeFile, func(b *bubble) {
+	inBubble(t, ReferenceFile, func(b *bubble) {
 		time.Sleep(5 * time.Minute)
 		b.Gateway.Set(mailsim.Hold)
 		time.Sleep(30 * time.Minute)
@@ -72,7 +72,7 @@ func TestASlowSpellIsListedAsItIsDrawn(t *testing.T) {
 }
 
 func checkSlowSpell(t *testing.T, lasts time.Duration) {
-	inBubble(t, ReadmeFile, func(b *bubble) {
+	inBubble(t, ReferenceFile, func(b *bubble) {
 		time.Sleep(25 * time.Minute)
 		b.Gateway.Set(mailsim.LateDelivery(100*time.Second), mailsim.In)
 		time.Sleep(lasts)

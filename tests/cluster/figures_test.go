@@ -94,7 +94,7 @@ func (b *bubble) wantFiguresOfPage() scrape {
 // The gateway holds outbound mail for 20 minutes, and then delivers all of it. Somebody acknowledges the alert, and
 // notes that the provider has confirmed it. Programs must read the same words and figures for that as people do.
 func TestProgramsReadWhatPeopleRead(t *testing.T) {
-	inBubble(t, ReadmeFile, func(b *bubble) {
+	inBubble(t, ReferenceFile, func(b *bubble) {
 		time.Sleep(15 * time.Minute)
 		b.wantFiguresOfPage()
 

@@ -97,11 +97,11 @@ func (p *prometheus) wantTableOfPage(at time.Time, pages []pageFigures) map[stri
 	return row
 }
 
-// TestGrafanaEveryTwoMinutes has the README's file with its default settings.
+// TestGrafanaEveryTwoMinutes has the reference file with its default settings.
 func TestGrafanaEveryTwoMinutes(t *testing.T) {
 	var all, calm, cutOff, reboot, refusal, hold, drained, loss, delay api.Range
 	var pages []pageFigures
-	p := recordMetrics(t, ReadmeFile, 15*time.Second, func(b *bubble) { pages = append(pages, b.readPageFigures()) }, func(b *bubble) {
+	p := recordMetrics(t, ReferenceFile, 15*time.Second, func(b *bubble) { pages = append(pages, b.readPageFigures()) }, func(b *bubble) {
 		random := rand.New(rand.NewPCG(1, 2))
 		wait := func(d time.Duration) { b.waitUnevenly(d, random, nil) }
 		ap := b.Hosts["ap-south"]
@@ -274,7 +274,7 @@ func (p *prometheus) checkManual(at time.Time) {
 // TestGrafanaEveryFourHours has the pace of a domain among a hundred. Each region then sends twice a day.
 func TestGrafanaEveryFourHours(t *testing.T) {
 	var calm, reboot, hold, after api.Range
-	p := recordMetrics(t, "interval: 4h\n"+ReadmeFile, time.Minute, nil, func(b *bubble) {
+	p := recordMetrics(t, "interval: 4h\n"+ReferenceFile, time.Minute, nil, func(b *bubble) {
 		time.Sleep(time.Hour)
 		calm = timed(func() { time.Sleep(11 * time.Hour) })
 		reboot = timed(func() { b.reboot("us-east", 4*time.Minute); time.Sleep(time.Hour) })

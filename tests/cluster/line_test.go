@@ -15,7 +15,7 @@ import (
 	"mailquorum/tests/fake/pagersim"
 )
 
-// The file of the README, and a gateway that holds all mail: one alert for both directions.
+// The reference file, and a gateway that holds all mail: one alert for both directions.
 func TestSilentQueueIsAnOutageAndNothingIsLost(t *testing.T) {
 	inWorld(t, File, func(b *bubble) {
 		b.startCluster()

@@ -11,7 +11,7 @@ import (
 
 var healthyDays = flag.Int("healthy-days", 1, "how long TestAHealthyMonthOnOneHost runs; make healthy-month has 30")
 
-// TestAHealthyMonthOnOneHost counts the false alerts of the README's file on a single host, through the daemon and its
+// TestAHealthyMonthOnOneHost counts the false alerts of the reference file on a single host, through the daemon and its
 // self-check. The provider works all the time. As in the simulator's healthy years, the host's network fails once a day
 // for a minute on average, and its controls see four of five such faults.
 func TestAHealthyMonthOnOneHost(t *testing.T) {

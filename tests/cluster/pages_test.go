@@ -21,8 +21,8 @@ import (
 	"mailquorum/tests/fake/mailsim"
 )
 
-// portsFile is the README's file with all HTTP ports. Those that are on loopback there have the host's name here.
-const portsFile = ReadmeFile + `http:
+// portsFile is the reference file with all HTTP ports. Those that are on loopback there have the host's name here.
+const portsFile = ReferenceFile + `http:
   login_listen: ":9311"
   url: https://monitor.test
   public_listen: ":9312"
@@ -115,10 +115,10 @@ var (
 	longWord    = regexp.MustCompile(`[0-9a-v]{26,}`) // a test message's ID, or the secret part of an address or a tag
 )
 
-// TestEachMessageOfThePagesHasItsOwn follows every link to a test message, with the README's file. Outbound mail goes
+// TestEachMessageOfThePagesHasItsOwn follows every link to a test message, with the reference file. Outbound mail goes
 // to an address of the regions, whose local part is secret.
 func TestEachMessageOfThePagesHasItsOwn(t *testing.T) {
-	inBubble(t, ReadmeFile, func(b *bubble) {
+	inBubble(t, ReferenceFile, func(b *bubble) {
 		time.Sleep(10 * time.Minute)
 		b.Gateway.Set(mailsim.Hold, mailsim.In)
 		b.Gateway.Set(mailsim.Bounce, mailsim.Out)
@@ -147,7 +147,7 @@ func TestEachMessageOfThePagesHasItsOwn(t *testing.T) {
 }
 
 func TestTheLanesOutlastARebootAndShowIt(t *testing.T) {
-	inBubble(t, ReadmeFile, func(b *bubble) {
+	inBubble(t, ReferenceFile, func(b *bubble) {
 		time.Sleep(10 * time.Minute)
 		before := messageLink.FindAllString(b.askAsAnn(measured, "/", nil), -1)
 

@@ -50,7 +50,7 @@ func (b *bubble) cutFromServers(isCut bool) {
 	}
 }
 
-// onOneAndThreeHosts plays a tale with the README's file, and with that file for one host. Both have run for a while.
+// onOneAndThreeHosts plays a tale with the reference file, and with that file for one host. Both have run for a while.
 func onOneAndThreeHosts(t *testing.T, tale func(b *bubble)) {
 	t.Parallel()
 	t.Run("one host", func(t *testing.T) { onALoneHost(t, tale) })

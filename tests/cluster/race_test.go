@@ -18,7 +18,7 @@ import (
 func TestAnOutageHasNoRaces(t *testing.T) {
 	const factor = 20
 	timing := fmt.Sprintf("interval: %v\ndeadline: %v\n", roster.DefaultInterval/factor, roster.DefaultDeadline/factor)
-	file := strings.NewReplacer("for: 2m", "for: 6s", "{username:", "{daily_limit: 0, username:").Replace(ReadmeFile) + timing
+	file := strings.NewReplacer("for: 2m", "for: 6s", "{username:", "{daily_limit: 0, username:").Replace(ReferenceFile) + timing
 
 	w, err := NewWorld(Options{
 		Dir: t.TempDir(), File: file, Transit: time.Second / factor, Speed: factor, Version: "test",

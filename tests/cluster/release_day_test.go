@@ -28,9 +28,9 @@ var (
 	slowSpell = window{savedDay.Add(time.Hour), savedDay.Add(80 * time.Minute)}
 )
 
-// januaryFile is the README's file with every kind of SLA term. The promise changes in February, so that only the
+// januaryFile is the reference file with every kind of SLA term. The promise changes in February, so that only the
 // history knows that of January.
-var januaryFile = edited(ReadmeFile, "regions:\n", `zone: Europe/Berlin
+var januaryFile = edited(ReferenceFile, "regions:\n", `zone: Europe/Berlin
 providers:
   mimecast:
     sla: {promise: 99.95, granularity: 5m, shortest: 10m, maintenance: 3h, zone: Europe/London, credits: [{below: 99.95, due: a week}]}

@@ -116,7 +116,7 @@ func TestAPersonNamesTheResponsibleProvider(t *testing.T) {
 	})
 }
 
-// TestTheHeadersSuggestAndAPersonDecides plays the README's setup, in which three providers are suspected.
+// TestTheHeadersSuggestAndAPersonDecides plays the reference file, in which three providers are suspected.
 func TestTheHeadersSuggestAndAPersonDecides(t *testing.T) {
 	const id, minutes = "delivery/acme/1", 20
 	const suggestion = "The mail waited at Acme. Either it was stuck there, or tenant.test did not accept it."

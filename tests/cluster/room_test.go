@@ -16,8 +16,8 @@ import (
 	"mailquorum/tests/fake/mailsim"
 )
 
-// roomFile is the README's file with a chat room as its only destination.
-var roomFile = edited(ReadmeFile, "  on-call: {type: pagerduty}\n", "", "  tickets: {type: mail, to: spare@outside-1.test}\n", "",
+// roomFile is the reference file with a chat room as its only destination.
+var roomFile = edited(ReferenceFile, "  on-call: {type: pagerduty}\n", "", "  tickets: {type: mail, to: spare@outside-1.test}\n", "",
 	"page: [on-call, room], ticket: [tickets]", "page: [room], ticket: [room]")
 
 // The beginnings of the messages about an outage.

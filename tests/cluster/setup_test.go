@@ -20,7 +20,7 @@ const (
 	setupOver   = "the setup is over"
 )
 
-// loneFile is the README's file for one host.
+// loneFile is the reference file for one host.
 var loneFile = relayFile[:strings.Index(relayFile, "regions:\n")] + "receiver: {name: eu-west.monitor.test}\n"
 
 // startUnproven starts a new monitor whose mail does not all work: one host, or three that are admitted by force.

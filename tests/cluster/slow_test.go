@@ -62,7 +62,7 @@ func TestASlowNeighbourCostsOnlyTime(t *testing.T) {
 	for _, n := range slowNeighbours {
 		for _, place := range slices.Compact([]string{"all", n.places[0]}) {
 			t.Run(n.kind+" at "+place, func(t *testing.T) {
-				inWorld(t, edited(ReadmeFile, "dead_man: {}", "dead_man: {allow: [10.0.0.0/8]}"), func(b *bubble) {
+				inWorld(t, edited(ReferenceFile, "dead_man: {}", "dead_man: {allow: [10.0.0.0/8]}"), func(b *bubble) {
 					b.must(b.StartHosts(b.Context(), b.Laptop))
 					b.slowDown(n.kind, n.limit, place)
 					b.apply()

@@ -537,7 +537,7 @@ func TestAPagerThatRefusesAndTheOutageThatItMissedAreTickets(t *testing.T) {
 
 // In the first week's trial there is no pager, so this mail is all that anybody gets.
 func TestTheRelayMailsTheTicketAboutARefusedPassword(t *testing.T) {
-	inBubble(t, edited(ReadmeFile, "page: [on-call, room], ", ""), func(b *bubble) {
+	inBubble(t, edited(ReferenceFile, "page: [on-call, room], ", ""), func(b *bubble) {
 		b.changePassword(true)
 		b.Tenant.CutIMAP()
 		b.within(15*time.Minute, "the ticket", func() bool { return strings.Contains(fmt.Sprint(b.tickets()), "password") })
@@ -555,7 +555,7 @@ func TestAMailboxThatCannotBeReadStillMailsItsTicket(t *testing.T) {
 
 // The relay hangs only for the address of the tickets, so its test messages give no warning.
 func TestATicketGoesAroundAnAccountThatHangs(t *testing.T) {
-	inBubble(t, ReadmeFile, func(b *bubble) {
+	inBubble(t, ReferenceFile, func(b *bubble) {
 		b.Relay.Set(mailsim.RcptDelay(time.Minute), "spare@outside-1.test")
 		b.kill("eu-west")
 		b.awaitTickets("The monitor host eu-west has not reported")

@@ -15,7 +15,7 @@ import (
 	"mailquorum/tests/fake/mailsim"
 )
 
-// These tests read what people are told, with the README's file and default settings (promise 8).
+// These tests read what people are told, with the reference file and default settings (promise 8).
 
 var folded = regexp.MustCompile(`(?s)<details class="card".*?</details>|<head>.*?</head>|<svg.*?</svg>`)
 

@@ -55,8 +55,8 @@ regions:
   ap-south: {address: ap-south.monitor.test}
 `
 
-// ReadmeFile is the file of the README, with the names of the simulated hosts.
-const ReadmeFile = `accounts:
+// ReferenceFile is the manual's reference file, with the names of the simulated hosts.
+const ReferenceFile = `accounts:
   inside: {username: canary@example.test, smtp: mail.tenant.test, imap: mail.tenant.test}
   relay:  {username: canary@relay.test, address: canary@relay.test, smtp: mail.relay.test}
 domains:
@@ -89,7 +89,8 @@ const (
 // APIToken is the secret api-token.
 const APIToken = "demo-demo-demo-demo"
 
-// secrets are those of File and ReadmeFile, and of the account spare and the destination other-team, which tests add.
+// secrets are those of File and ReferenceFile, and of the account spare and the destination other-team, which tests
+// add.
 var secrets = map[string]string{
 	"inside":     Password,
 	"outside-1":  Password,

@@ -23,7 +23,7 @@ func TestRspamdGreylistsOurPDF(t *testing.T) {
 	t.Parallel()
 	l := startLab(t)
 	log := l.startGreylistingRspamd()
-	c := startCluster(l, readmeFile, nil)
+	c := startCluster(l, referenceFile, nil)
 	c.set("gateway", "set", "smtpd_milters=inet:127.0.0.1:11332", "smtpd_peername_lookup=yes")
 
 	c.try("check", "customer.test-content-from-relay", "--deadline", "15s") // the schedule would take half an hour
@@ -101,7 +101,7 @@ func TestPostgreyOnTheFirstDay(t *testing.T) {
 	go serveFreshSenders(l.listen("127.0.0.1:10024"))
 	l.set("outside", "set", "sender_canonical_classes=envelope_sender", "sender_canonical_maps=tcp:127.0.0.1:10024")
 
-	c := newCluster(l, readmeFile, nil)
+	c := newCluster(l, referenceFile, nil)
 	c.start("--force") // no inbound test message arrives while the commands wait
 	c.awaitNews("warning", "inbound mail is being set up", "greylisting")
 	within(t, time.Hour, "the setup is over", func() string {

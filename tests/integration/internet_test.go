@@ -11,7 +11,7 @@ import (
 	"mailquorum/agent/check"
 )
 
-// gatewayFile is the README's kind of file, with the lab's names and the default timing.
+// gatewayFile is like the reference file, with the lab's names and the default timing.
 const gatewayFile = `accounts:
   inside:    {username: agent1@customer.test, smtp: mail.tenant.test, imap: mail.tenant.test}
   outside-1: {username: agent1@outside.test, smtp: mail.outside.test, imap: mail.outside.test}

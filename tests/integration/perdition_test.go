@@ -20,7 +20,7 @@ func TestADeadServerBehindPerdition(t *testing.T) {
 		"--bind_address", tenantIP, "--listen_port", "1993", "--outgoing_server", tenantIP, "--outgoing_port", "143",
 		"--ssl_mode", "ssl_listen", "--ssl_no_cert_verify",
 		"--ssl_cert_file", l.path("tenant/tls/cert.pem"), "--ssl_key_file", l.path("tenant/tls/key.pem"))
-	c := startCluster(l, strings.Replace(readmeFile, "imap: mail.tenant.test", "imap: 'mail.tenant.test:1993'", 1), nil)
+	c := startCluster(l, strings.Replace(referenceFile, "imap: mail.tenant.test", "imap: 'mail.tenant.test:1993'", 1), nil)
 
 	c.set("tenant", "imap-down")
 	c.awaitOneAlert(open)

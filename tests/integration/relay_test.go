@@ -24,8 +24,8 @@ alerts: {page: [on-call, room], ticket: [room]}
 interval: 10s
 ` + threeRegions + controls
 
-// readmeFile is relayFile with the default pace and limits, as in the README.
-var readmeFile = strings.NewReplacer(", daily_limit: 0", "", "interval: 10s\n", "").Replace(relayFile)
+// referenceFile is relayFile with the default pace and limits, as in the reference file.
+var referenceFile = strings.NewReplacer(", daily_limit: 0", "", "interval: 10s\n", "").Replace(relayFile)
 
 const (
 	anyOfThree = "outside.test, " + either

@@ -18,7 +18,7 @@ var (
 	firstDay = flag.Uint64("seed", 1, "the seed of the first day")
 )
 
-// TestSearchPromises plays random days with the README's file, on three hosts or on one, and checks them against
+// TestSearchPromises plays random days with the reference file, on three hosts or on one, and checks them against
 // docs/promises.md. The checks are in promises_test.go. The same seed gives the same day.
 //
 // What takes the real daemon, such as a maintenance window, is searched in tests/cluster.

@@ -1,7 +1,7 @@
 // Package sim measures the decision. It plays many stories of package scenario, each with another seed,
 // and says how soon people were told what. docs/decision.md has the figures.
 //
-// Unless a case says otherwise, its monitor has the README's file: three regions, one domain behind a gateway,
+// Unless a case says otherwise, its monitor has the reference file: three regions, one domain behind a gateway,
 // one relay, the regions' own port 25, and default settings. It has run for a healthy day. Mail takes as long as it
 // does at Microsoft 365, and one canary in 400 fails for no reason.
 package sim

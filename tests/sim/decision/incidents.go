@@ -18,7 +18,7 @@ const incidentsIntroduction = `
 These are public incidents of 2018 to 2026. Their files in tests/scenario/incidents give the sources. Where a source has no share or delay, that is assumed.
 Each counts by what at least half of its plays give. The number of plays is %d.
 
-The first table is for the README's file, with one test mailbox and one relay. That would probably not see trouble with "some mailboxes", "some correspondents" or certain
+The first table is for the reference file, with one test mailbox and one relay. That would probably not see trouble with "some mailboxes", "some correspondents" or certain
 links, so those incidents count as neither alert nor ticket. The second table shows them with eight test mailboxes, with two outside accounts, or as if our link were affected.
 
 "Only a notice" means that no test message shows it, but its source has the provider's own incident number or status page. The monitor shows it if it reads that
@@ -32,7 +32,7 @@ provider's notices, and [may open a ticket](status-page.md#what-the-providers-sa
 type fates struct{ alert, ticket, notice, unseen int }
 
 func (f *fates) add(story *scenario.Scenario, plays, alerted, ticketed int) {
-	isInSight := !strings.Contains(story.Text, "# The README's setup would probably not see it.")
+	isInSight := !strings.Contains(story.Text, "# The reference file would probably not see it.")
 	switch {
 	case isInSight && 2*alerted >= plays:
 		f.alert++

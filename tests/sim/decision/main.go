@@ -61,7 +61,7 @@ const introduction = `# The decision, measured
 	"`make stories`" + ` plays a few trials of each.
 [design/verdict.md](design/verdict.md) explains the rules.
 
-The simulator runs the agents' and coordinators' own logic. Unless a row says otherwise, the monitor has the README's file: three regions, one domain behind a gateway,
+The simulator runs the agents' and coordinators' own logic. Unless a row says otherwise, the monitor has the reference file: three regions, one domain behind a gateway,
 one relay whose bounces nobody reads, the regions' own port 25, no bypass and default settings. The fault affects inbound mail after a healthy day. Mail takes as long as it does at Microsoft 365, and one test message in 400
 fails for no reason.
 
@@ -131,7 +131,7 @@ func printOtherMonitors() {
 		"the relay and the regions' port 25. Each row has %d trials.\n\n", n)
 	printRows(sim.TwoAccountTargets(), n)
 
-	fmt.Printf("\n## One host\n\nThis is the README's file with a single region. Each row has %d trials.\n\n", n)
+	fmt.Printf("\n## One host\n\nThis is the reference file with a single region. Each row has %d trials.\n\n", n)
 	printRows(sim.OneHostTargets(), n)
 }
 
@@ -238,11 +238,11 @@ The provider works all the time. Each region's own network fails once a day for 
 	want(two.Alerts == 0, "healthy years with two outside accounts: %d alerts", two.Alerts)
 
 	lossy := sim.Healthy("+0s drop share 1%", *seed, max(1, *days/10))
-	fmt.Printf("| the README's file for %d days in which 1 %% of all mail is lost | %d; %d; %d | no alert |\n",
+	fmt.Printf("| the reference file for %d days in which 1 %% of all mail is lost | %d; %d; %d | no alert |\n",
 		lossy.Days, lossy.Incidents, lossy.Alerts, lossy.Tickets)
 	want(lossy.Alerts == 0, "days with 1 %% lost: %d alerts", lossy.Alerts)
 
-	fmt.Printf("| tickets that the test address gets no mail, with the README's file | %d | none |\n", y.AddressTickets)
+	fmt.Printf("| tickets that the test address gets no mail, with the reference file | %d | none |\n", y.AddressTickets)
 	want(y.AddressTickets == 0, "healthy years: %d tickets about the address", y.AddressTickets)
 	fmt.Print(`
 A single host relies on its self-check, which the simulator lacks. So its healthy month is [measured through the daemon](measurements.md#a-healthy-month-on-one-host).
@@ -254,7 +254,7 @@ func printReplay() {
 ## A real year
 
 Mail takes as long as it did in 2023 at a list service (groups.io) and at Amazon SES, and nothing else fails. Delays come in short spells, which no independent model has.
-The target is at most 10 alerts. With two outside accounts, each blockage of more than six minutes must also raise one. With the README's file, one that follows
+The target is at most 10 alerts. With two outside accounts, each blockage of more than six minutes must also raise one. With the reference file, one that follows
 minutes of slow mail can be missed.
 
 | delays | incidents | alerts | tickets | blockages of more than six minutes that raised an alert |
