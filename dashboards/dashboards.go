@@ -10,6 +10,7 @@ package dashboards
 import (
 	"github.com/grafana/grafana-foundation-sdk/go/common"
 	"github.com/grafana/grafana-foundation-sdk/go/dashboard"
+	"github.com/grafana/grafana-foundation-sdk/go/statetimeline"
 )
 
 // schemaVersion is that of Grafana 10.3. A later Grafana migrates the dashboards when it loads them.
@@ -41,6 +42,7 @@ func Build() (map[string]dashboard.Dashboard, error) {
 		for i, p := range d.Panels {
 			if id := uint32(i + 1); p.Panel != nil {
 				p.Panel.Id = &id
+				removePager(p.Panel)
 			} else {
 				p.RowPanel.Id = id
 			}
@@ -48,6 +50,14 @@ func Build() (map[string]dashboard.Dashboard, error) {
 		all[file] = d
 	}
 	return all, nil
+}
+
+// removePager lets a timeline show all its rows. The SDK's builder always sets a page size, and Grafana then draws a
+// pager even for one page.
+func removePager(p *dashboard.Panel) {
+	if options, isTimeline := p.Options.(*statetimeline.Options); isTimeline {
+		options.PerPage = nil
+	}
 }
 
 // datasource is the one that the viewer has selected.
@@ -63,7 +73,7 @@ func newDashboard(uid, title, description string) *dashboard.DashboardBuilder {
 		Tooltip(dashboard.DashboardCursorSyncCrosshair).
 		Refresh("1m").
 		Time("now-6h", "now").
-		Link(dashboard.NewDashboardLinkBuilder("Dashboards").
+		Link(dashboard.NewDashboardLinkBuilder("Dashboards").Icon("dashboard").
 			Type(dashboard.DashboardLinkTypeDashboards).Tags([]string{tag}).IncludeVars(true).KeepTime(true)).
 		WithVariable(dashboard.NewDatasourceVariableBuilder("datasource").Label("Data source").Type("prometheus")).
 		WithVariable(newVariable("job", "Monitor", "mailquorum_build_info"))

@@ -188,6 +188,7 @@ func newDirectionTable() *table.PanelBuilder {
 		OverrideByName("service", hidden).
 		OverrideByName("Domain", link).
 		OverrideByName("Direction", link).
+		Footer(common.NewTableFooterOptionsBuilder().Show(false).Reducer([]string{})).
 		MinWidth(100).
 		NoValue("–")
 }

@@ -66,6 +66,7 @@ func refID(i int) string { return string(rune('A' + i)) }
 func newFigure(p panel) *stat.PanelBuilder {
 	return fill(stat.NewPanelBuilder(), p, (*queryBuilder).Instant).
 		ReduceOptions(common.NewReduceDataOptionsBuilder().Calcs([]string{"last"})).
+		Orientation(common.VizOrientationAuto).
 		GraphMode(common.BigValueGraphModeNone).
 		ColorMode(common.BigValueColorModeValue).
 		JustifyMode(common.BigValueJustifyModeCenter).
@@ -104,7 +105,8 @@ func newTimeline(p panel, words map[int]word) *statetimeline.PanelBuilder {
 		RowHeight(0.9).
 		FillOpacity(80).
 		LineWidth(0).
-		Legend(common.NewVizLegendOptionsBuilder().ShowLegend(false))
+		Legend(common.NewVizLegendOptionsBuilder().ShowLegend(false)).
+		Tooltip(common.NewVizTooltipOptionsBuilder().Mode(common.TooltipDisplayModeSingle).Sort(common.SortOrderNone))
 }
 
 // word is what a panel shows in place of a number.
