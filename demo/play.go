@@ -63,9 +63,7 @@ func (c clock) runStory(ctx context.Context, opt options) (err error) {
 	defer stopTicking()
 
 	url := "http://" + listener.Addr().String()
-	fmt.Printf("The real monitor watches simulated mail servers, on a clock that runs %d times faster.\n", speed)
-	fmt.Printf("Nothing leaves this host. The status page is at %s\n", url)
-	fmt.Printf("Its forms ask for a login: the name is %s, and the password is %s.\n", loginName, loginPassword)
+	fmt.Print(opt.introduction(url))
 
 	err = c.play(ctx, s)
 	switch {
@@ -73,15 +71,45 @@ func (c clock) runStory(ctx context.Context, opt options) (err error) {
 		return errors.New("the demo was interrupted")
 	case ctx.Err() != nil:
 		return nil
-	case err != nil || opt.once:
+	case err != nil:
 		return err
 	}
 
-	fmt.Printf("\nThe monitor keeps running at %s. Try these in another terminal:\n", url)
-	fmt.Printf("  go run . status --url %s\n", url)
-	fmt.Printf("  go run . report support delivery/mimecast/1 --url %s\n", url)
-	fmt.Printf("Commands that change something need MAILQUORUM_TOKEN=%s.\n\n", cluster.APIToken)
+	fmt.Print(opt.nextSteps(url))
+	if opt.once {
+		return nil
+	}
 	return c.runCommands(ctx, s, os.Stdin, os.Stdout)
+}
+
+// introduction comes before the story. It names the status page only if that outlasts the story.
+func (opt options) introduction(url string) string {
+	text := fmt.Sprintf("The real monitor watches simulated mail servers, on a clock that runs %d times faster.\n"+
+		"Nothing leaves this host.\n", speed)
+	if opt.once {
+		return text
+	}
+	return text + fmt.Sprintf("The status page is at %s\n"+
+		"Its forms ask for a login: the name is %s, and the password is %s.\n", url, loginName, loginPassword)
+}
+
+// nextSteps comes after the story.
+func (opt options) nextSteps(url string) string {
+	if opt.once {
+		return `
+── What to do next
+  To use the status page and cause faults yourself, run:   go run ./demo
+  To see what your own domain would need, run:             ./mailquorum check YOUR-DOMAIN
+  To monitor it with two mailboxes and a chat room, read:  "Start on one host" in README.md
+`
+	}
+	return fmt.Sprintf(`
+The monitor keeps running at %[1]s. Try these in another terminal:
+  go run . status --url %[1]s
+  go run . report support delivery/mimecast/1 --url %[1]s
+Commands that change something need MAILQUORUM_TOKEN=%[2]s.
+
+`, url, cluster.APIToken)
 }
 
 // makeTempDir makes a directory for the hosts' files. Unless TMPDIR is set it prefers Linux's file system in

@@ -46,3 +46,14 @@ func TestTheFormsWorkWithThePrintedLogin(t *testing.T) {
 		t.Errorf("the silences are by %q, want one by %s", authors, loginName)
 	}
 }
+
+func TestTheDemoNamesNoURLThatEndsWithIt(t *testing.T) {
+	const url = "http://127.0.0.1:4711"
+	for once, nextStep := range map[bool]string{true: "go run ./demo", false: "status --url " + url} {
+		opt := options{once: once}
+		text := opt.introduction(url) + opt.nextSteps(url)
+		if strings.Contains(text, url) == once || !strings.Contains(opt.nextSteps(url), nextStep) {
+			t.Errorf("with once = %v, the demo says:\n%s", once, text)
+		}
+	}
+}
