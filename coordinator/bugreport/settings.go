@@ -15,7 +15,8 @@ const verbatim = "verbatim"
 // allowedSettings lists the settings that a report may show, as TYPE.KEY of package config, under the kind of their
 // placeholder. For a map, that is the kind of its keys. Of any other setting, a report shows only that it is set.
 var allowedSettings = map[string]string{
-	verbatim: `File.interval File.deadline File.zone Domain.interval Content.enabled Content.interval Alerts.for Alerts.slow
+	verbatim: `File.interval File.deadline File.zone Domain.interval Content.enabled Content.interval
+		Alerts.for Alerts.slow Alerts.repeat
 		Account.daily_limit Account.smtp_tls Account.imap_tls Account.mechanism Account.client_cert Account.reuse Account.keep
 		OAuth.method OAuth.expires OAuth.basic_auth Destination.type Region.jobs
 		DeadMan.every History.keep History.postgres Log.level Log.format HTTP.public_by_domain Window.from Window.until
