@@ -2,7 +2,6 @@ package coordinator
 
 import (
 	"slices"
-	"strings"
 	"time"
 
 	"mailquorum/coordinator/notify"
@@ -53,8 +52,7 @@ func (c *Coordinator) collectGauges(set telemetry.SetGauge) {
 }
 
 func collectState(set telemetry.SetGauge, s api.Service) {
-	condition, _, _ := strings.Cut(wording.StateLabel(s), ":")
-	set("mailquorum_service_state", 1, s.Provider, string(s.State), condition)
+	set("mailquorum_service_state", 1, s.Provider, string(s.State), string(s.OverallCondition()))
 	set("mailquorum_service_severity", float64(wording.SeverityOf(s)))
 	set("mailquorum_failing_regions", float64(s.CountFailingRegions()))
 	set("mailquorum_quorum_regions", float64(s.Quorum))

@@ -1,6 +1,8 @@
 package api
 
 import (
+	"cmp"
+
 	"mailquorum/internal/decision/verdict"
 	"mailquorum/internal/decision/vote"
 )
@@ -78,6 +80,18 @@ func (s Service) qualifyUp(g Region) Sight {
 		return SightChecking
 	}
 	return SightUp
+}
+
+// OverallCondition returns how the service's mail fares by the verdict of all regions. Unlike the field Condition, it
+// is never empty. The metrics have it as a label, so its values never change.
+func (s Service) OverallCondition() verdict.Condition {
+	switch s.State {
+	case Down, Degraded:
+		return cmp.Or(s.Condition, verdict.Stuck) // a coordinator of an earlier release does not say how it fails
+	case Up, Recovering, Regional:
+		return verdict.Working
+	}
+	return verdict.NotKnown
 }
 
 // ConditionIn returns how the service's mail fares for one of its regions.
