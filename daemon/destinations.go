@@ -44,6 +44,10 @@ func (w Network) newDestination(
 	to.Token = d.Token
 	to.BasicAuth = d.BasicAuth
 
+	if format, isRoom := chatFormats[d.Type]; isRoom {
+		return chat.New(chat.Config{Name: d.Name, Format: format, Post: to, OwnText: ownText(n.File)})
+	}
+
 	switch d.Type {
 	case config.PagerDuty:
 		return pagerduty.New(pagerduty.Config{
@@ -60,8 +64,6 @@ func (w Network) newDestination(
 		return webhook.New(webhook.Config{Name: d.Name, Post: to, Secret: d.Key, URL: n.URL})
 	case config.Mail:
 		return mail.New(mail.Config{Name: d.Name, To: d.To, Submit: submit})
-	case config.Slack, config.Teams, config.GoogleChat:
-		return chat.New(chat.Config{Name: d.Name, Format: chatFormats[d.Type], Post: to, OwnText: ownText(n.File)})
 	case config.Command:
 		return command.New(command.Config{Name: d.Name, Program: d.Program})
 	}
@@ -71,6 +73,7 @@ func (w Network) newDestination(
 	return nil, fmt.Errorf("unknown type %q", d.Type)
 }
 
+// chatFormats has a row for each of config.ChatRoomTypes. That row is all that makes a destination a chat room.
 var chatFormats = map[config.DestinationType]chat.Format{
 	config.Slack:      chat.Slack,
 	config.Teams:      chat.Teams,

@@ -12,7 +12,7 @@ import (
 // ChatRoom is what the URL of an incoming webhook reveals about a chat room.
 type ChatRoom struct {
 	Service string          // Slack, Microsoft Teams, Google Chat or Discord; empty if the URL is none of theirs
-	Type    DestinationType // Slack, Teams or GoogleChat; empty if Service is
+	Type    DestinationType // one of ChatRoomTypes; empty if Service is
 	URL     secret.Secret   // to which messages of that type go
 	Warning string          // why the URL may stop working, as a clause; usually empty
 }

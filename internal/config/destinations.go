@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/netip"
 	"net/url"
+	"slices"
 	"strings"
 
 	"mailquorum/internal/secret"
@@ -62,7 +63,16 @@ const (
 	Mail         DestinationType = "mail"
 )
 
-var destinationTypes = []DestinationType{PagerDuty, Slack, Teams, GoogleChat, Webhook, Alertmanager, Command, Mail}
+// ChatRoomTypes lists the types of chat room. The checks of the file and the questions of `init` follow from it.
+var ChatRoomTypes = []DestinationType{Slack, Teams, GoogleChat}
+
+var destinationTypes = slices.Concat(
+	[]DestinationType{PagerDuty}, ChatRoomTypes, []DestinationType{Webhook, Alertmanager, Command, Mail})
+
+// hasSecretURL reports whether the secret of such a destination is the URL to which it posts.
+func (t DestinationType) hasSecretURL() bool {
+	return t == Webhook || slices.Contains(ChatRoomTypes, t)
+}
 
 // MayBePager reports whether people may be able to acknowledge an alert at a destination of this type.
 func (t DestinationType) MayBePager() bool {
@@ -100,18 +110,18 @@ func (c checker) checkDestinations() {
 			findNamed(c.document, at+".fallback", "destination", d.Fallback, c.f.Destinations)
 		}
 
-		switch d.Type {
-		case PagerDuty:
+		switch {
+		case d.Type == PagerDuty:
 			c.checkPagerDuty(at, d)
-		case Alertmanager:
+		case d.Type == Alertmanager:
 			c.checkAlertmanager(at, name, d)
-		case Slack, Teams, GoogleChat, Webhook:
+		case d.Type.hasSecretURL():
 			reason := fmt.Sprintf("is a secret, because anyone who knows it can post there: put it into %s/%s, "+
 				"or export it as %s", SecretsDir, name, SecretVariable(name))
 			c.forbid(at, reason, "url", "urls")
-		case Command:
+		case d.Type == Command:
 			c.forbid(at, "does not apply to a command: remove it", "url", "urls", "allow")
-		case Mail:
+		case d.Type == Mail:
 			c.checkMail(at, d)
 		}
 
@@ -211,20 +221,20 @@ func (l loader) loadDestination(name string, destination *Destination) NodeDesti
 	at := entry("destinations", name)
 	d := NodeDestination{Destination: *destination, Name: name}
 
-	switch d.Type {
-	case PagerDuty:
+	switch {
+	case d.Type == PagerDuty:
 		d.Secret = l.readSecret(at, Need{Name: name, Content: "the integration key", Servers: d.URL})
 		if !d.Secret.Empty() && len(d.Secret.RevealValue()) != 32 {
 			l.errorf(at, "the secret %s is not an integration key of the Events API v2: expected 32 characters", name)
 		}
 		d.Key = l.readSecret(at, Need{Name: name + webhookSuffix, Servers: "PagerDuty's webhook", IsOptional: true})
-	case Slack, Teams, GoogleChat, Webhook:
+	case d.Type.hasSecretURL():
 		d.Secret = l.readURL(at, Need{Name: name, Content: "the URL of the webhook"}, d.Allow)
 		if room, _ := RecognizeChatRoom(d.Secret); room.Type != "" && room.Type != d.Type {
 			l.warnf(at+".type", "the secret %s is a URL of %s, which does not take messages of this type: use %s",
 				name, room.Service, room.Type)
 		}
-	case Command:
+	case d.Type == Command:
 		var err error
 		d.Program, err = l.source.Program(name)
 		if err != nil && !errors.Is(err, ErrElsewhere) {

@@ -4,6 +4,7 @@ package chat
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"strings"
 
@@ -11,8 +12,7 @@ import (
 	"mailquorum/coordinator/notify/post"
 )
 
-// Format returns the body of the request for an event, which is sent as JSON. The formats are Slack, Teams and
-// GoogleChat.
+// Format returns the body of the request for an event, which is sent as JSON.
 type Format func(notify.Event) any
 
 // Config is a chat room. Only OwnText is optional.
@@ -35,8 +35,12 @@ type Room struct {
 	ownNames names
 }
 
-// New returns a room, or an error if its URL is invalid.
+// New returns a room, or an error if it has no format or its URL is invalid.
 func New(cfg Config) (*Room, error) {
+	if cfg.Format == nil {
+		return nil, errors.New("chat room: the format of its messages is missing")
+	}
+
 	cfg.Post.RefusesWith503 = true
 	c, err := post.New(cfg.Post)
 	if err != nil {
