@@ -383,12 +383,15 @@ func writeRefused(w io.Writer, refused map[string]uint64) {
 		strings.Join(parts, ", "))
 }
 
-// formatSightCounts counts the regions by what they see of a service: "2 stuck, 1 unknown (2 of 3 decide)".
+// formatSightCounts counts the regions by what they see of a service: "2 stuck, 1 unknown (2 must agree on an outage)".
 func formatSightCounts(s api.Service, starting bool) string {
 	if starting {
 		return "not counted yet"
 	}
-	return fmt.Sprintf("%s (%d of %d decide)", wording.CountRegions(s), s.Quorum, s.N)
+	if s.N == 1 {
+		return wording.CountRegions(s)
+	}
+	return fmt.Sprintf("%s (%d must agree on an outage)", wording.CountRegions(s), s.Quorum)
 }
 
 func formatKnownLatency(d time.Duration) string {
