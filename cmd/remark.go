@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"maps"
 	"os"
 	osuser "os/user"
 	"slices"
@@ -16,6 +15,7 @@ import (
 
 	"mailquorum/cmd/wizard"
 	"mailquorum/internal/api"
+	"mailquorum/internal/roster"
 	"mailquorum/internal/wording"
 )
 
@@ -227,22 +227,22 @@ func suggestLength(args []string, from string) string {
 func newResume() *cobra.Command {
 	var s remarkClient
 	cmd := &cobra.Command{
-		Use:   "resume DOMAIN|ID",
+		Use:   "resume DOMAIN|SERVICE|PROVIDER...|all|ID",
 		Short: "End a silence or maintenance early",
 		Long: `Ends a silence or maintenance. If mail is still failing, an alert that was held back is
 sent immediately, and reminders go on.
 
-With the name of a domain, a service or a gateway, or with all, it ends the one that is in
-force for that. If there are several, or if it covers other mail too, it only lists them,
-and you choose one by its ID. mailquorum status lists the IDs too.`,
-		Args: args(cobra.ExactArgs(1)),
+It takes the same names as mailquorum silence, and ends the one that is in force for them.
+If there are several, or if it covers other mail too, it only lists them, and you choose
+one by its ID. mailquorum status lists the IDs too.`,
+		Args: args(cobra.MinimumNArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			var status api.Status
 			if _, err := s.get(cmd.Context(), "api/v1/status", &status); err != nil {
 				return err
 			}
 
-			id, err := findSilence(cmd.OutOrStdout(), status, args[0])
+			id, err := findSilence(cmd.OutOrStdout(), status, args)
 			if err != nil {
 				return err
 			}
@@ -255,23 +255,40 @@ and you choose one by its ID. mailquorum status lists the IDs too.`,
 	return cmd
 }
 
-// findSilence returns the ID of the silence or maintenance that a person means by a name, which may be that ID. If that
-// is not clear, it lists the candidates and returns an error.
-func findSilence(w io.Writer, status api.Status, name string) (id string, err error) {
-	isMeant := map[string]bool{}
+// findServices returns the services that a name stands for, as the coordinator finds them for a silence.
+func findServices(status api.Status, name string) []string {
+	var services []roster.Service
+	var all []string
 	for _, s := range status.Services {
-		isOfDomain := s.Path != nil && strings.EqualFold(s.Path.Domain, name)
-		if isOfDomain || s.Name == name || strings.EqualFold(s.Provider, name) || name == "all" {
-			isMeant[s.Name] = true
-		}
+		services = append(services, roster.Service{Name: s.Name, Provider: s.Provider, Path: s.Path})
+		all = append(all, s.Name)
 	}
-	if len(isMeant) == 0 {
-		return name, nil
+
+	if name == "all" {
+		return all
+	}
+	return roster.FindServices(services, name)
+}
+
+// findSilence returns the ID of the silence or maintenance that a person means by some names, or by that ID. If that
+// is not clear, it lists the candidates and returns an error.
+func findSilence(w io.Writer, status api.Status, names []string) (id string, err error) {
+	var meant []string
+	for _, name := range names {
+		found := findServices(status, name)
+		if found == nil && len(names) == 1 {
+			return name, nil
+		}
+		if found == nil {
+			return "", usageErrorf("there is no domain, service or provider %q: "+
+				"give the names that the silence was entered with, or one ID alone", name)
+		}
+		meant = append(meant, found...)
 	}
 
 	var candidates, active []api.Remark
 	for _, r := range status.Silences {
-		if slices.ContainsFunc(slices.Collect(maps.Keys(isMeant)), r.Covers) {
+		if slices.ContainsFunc(meant, r.Covers) {
 			candidates = append(candidates, r)
 			if r.IsActive(status.Now) {
 				active = append(active, r)
@@ -279,7 +296,12 @@ func findSilence(w io.Writer, status api.Status, name string) (id string, err er
 		}
 	}
 
-	coversMore := func(s api.Service) bool { return active[0].Covers(s.Name) && !isMeant[s.Name] }
+	name := names[0]
+	if len(names) > 1 {
+		name = "the mail of " + wording.And(names)
+	}
+
+	coversMore := func(s api.Service) bool { return active[0].Covers(s.Name) && !slices.Contains(meant, s.Name) }
 	var why string
 	switch {
 	case len(candidates) == 0:

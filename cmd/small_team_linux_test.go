@@ -228,3 +228,13 @@ func TestResumeTakesADomain(t *testing.T) {
 		s.want("resume shop.test", "covers other mail too", "silence of all domains from")
 	})
 }
+
+func TestResumeTakesEveryNameThatSilenceTakes(t *testing.T) {
+	onSite(t, twoDomains, func(s site) {
+		for _, names := range []string{"Shop.test", "SHOP.test-inbound", "Acme", "tenant.test", "shop.test acme", "all"} {
+			s.want("silence "+names+" --for 1h", "to end it early")
+			s.want("resume "+names, "ended: alerts are on again")
+			time.Sleep(time.Minute)
+		}
+	})
+}

@@ -152,33 +152,21 @@ func (c *Coordinator) AddRemark(r api.Remark) (api.Remark, error) {
 }
 
 // expandNames replaces each domain among the names by its services, and each provider by the services whose mail
-// passes through it. A domain wins over a provider of the same name.
+// passes through it.
 func expandNames(ro *roster.Roster, names []string) (services []string) {
 	for _, name := range names {
-		covers := func(s roster.Service) bool { return s.IsOf(name) }
-		if !slices.ContainsFunc(ro.Services, covers) {
-			covers = func(s roster.Service) bool { return passesThrough(s, name) }
-		}
-		if !slices.ContainsFunc(ro.Services, covers) {
-			services = append(services, name) // it is refused by name
+		found := roster.FindServices(ro.Services, name)
+		if found == nil {
+			found = []string{name} // it is refused by name
 		}
 
-		for _, s := range ro.Services {
-			if covers(s) && !slices.Contains(services, s.Name) {
-				services = append(services, s.Name)
+		for _, service := range found {
+			if !slices.Contains(services, service) {
+				services = append(services, service)
 			}
 		}
 	}
 	return services
-}
-
-// passesThrough reports whether the gateway or mailbox provider of that name carries a service's mail.
-func passesThrough(s roster.Service, provider string) bool {
-	if s.Path == nil {
-		return strings.EqualFold(s.Provider, provider)
-	}
-	isMeant := func(p roster.Provider) bool { return p.OwesSLA() && strings.EqualFold(p.Name, provider) }
-	return s.Path.Crossed()&s.Path.Select(isMeant) != 0
 }
 
 // publishRemark validates, signs, saves and sends a remark that was made at this coordinator.

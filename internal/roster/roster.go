@@ -144,6 +144,28 @@ func (s Service) IsOf(name string) bool {
 	return isItsDomain || strings.EqualFold(s.Name, name)
 }
 
+// FindServices returns the names of the services that people mean by a name, in any case of letters, or nil. The name
+// is that of a service or a domain, or else that of a gateway or mailbox provider, which stands for all mail that
+// passes through it. It reads only the Name, Provider and Path of each service.
+func FindServices(all []Service, name string) (found []string) {
+	isOwnName := slices.ContainsFunc(all, func(s Service) bool { return s.IsOf(name) })
+	for _, s := range all {
+		if s.IsOf(name) || !isOwnName && s.passesThrough(name) {
+			found = append(found, s.Name)
+		}
+	}
+	return found
+}
+
+// passesThrough reports whether the gateway or mailbox provider of that name carries the service's mail.
+func (s Service) passesThrough(provider string) bool {
+	if s.Path == nil {
+		return strings.EqualFold(s.Provider, provider)
+	}
+	isMeant := func(p Provider) bool { return p.OwesSLA() && strings.EqualFold(p.Name, provider) }
+	return s.Path.Crossed()&s.Path.Select(isMeant) != 0
+}
+
 // Role names the jobs of a node.
 type Role string
 
