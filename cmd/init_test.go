@@ -130,7 +130,9 @@ func TestInitChecksMicrosoftsIdentifiers(t *testing.T) {
 
 func TestASharedAccountStaysBelowItsLimit(t *testing.T) {
 	h := newWorld(t).newHost("eu")
-	h.want(exitOK, "init --no-check --no-controls --provider google --user a@example.com --password env:PASSWORD --region eu --listen "+h.listen, "every 3m10s,")
+	h.want(exitOK, "init --no-check --no-controls --provider google --user a@example.com --password env:PASSWORD --region eu --listen "+h.listen,
+		"internal mail raises an alert after about 4m10s, and within 5m55s")
+	h.want(exitOK, "config check --without-secrets", "a test message every 3m10s")
 	h.addToFile("regions: {eu: {address: " + h.address + "}, us: {}}\n")
 	h.want(exitOK, "region add")
 	h.want(exitOK, "config check --without-secrets", "sends 455 messages a day, and at most 685; its daily_limit is 700")

@@ -202,6 +202,7 @@ func TestTheUsualPathHasTwelveQuestionsAndTwoScreens(t *testing.T) {
 			screen := person.screen.String()
 			h.wantAbsent(screen, "Warning", "is not monitored", cluster.Password, testPagerKey)
 			h.wantPresent(screen, "-from-relay: delivered", "-to-regions: delivered")
+			h.wantPresent(screen, "An outage of inbound mail raises an alert after about 3m40s, and within 5m5s.")
 			h.wantPresent(h.read(h.file), c.account, "outside: [relay, regions]", "    gateway: ", "receiver: {name: "+machine+"}",
 				"relay: {username: canary, address: canary@example.net, smtp: "+sesHost+":587}")
 

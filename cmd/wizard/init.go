@@ -49,7 +49,7 @@ type Init struct {
 func (o *Init) AddFlags(cmd *cobra.Command) {
 	o.domainFlags.AddFlags(cmd)
 	o.outside[0].addOutsideFlags(cmd, "outside-", map[string]string{
-		"provider": "`NAME` of a relay: " + relayChoices,
+		"provider": "`NAME` of a relay: " + relayChoices(),
 		"smtp":     "or its submission server, as `HOST[:PORT]`",
 		"user":     "login `NAME` at the relay, the address of an outside mailbox, or " + noneAnswer,
 		"password": "its password, as `file:PATH` or env:NAME",
@@ -79,7 +79,16 @@ func (o *Init) AddFlags(cmd *cobra.Command) {
 }
 
 // relayChoices lists the answers that name a well-known relay.
-const relayChoices = "ses:REGION, postmark, mailgun, sendgrid"
+func relayChoices() string {
+	var choices []string
+	for _, p := range providers.Relays() {
+		if p.SMTP == "" { // each of its regions has its own server
+			p.Name += ":REGION"
+		}
+		choices = append(choices, p.Name)
+	}
+	return strings.Join(choices, ", ")
+}
 
 // Run asks for the setup of a new monitor, and writes its file and secrets. It changes nothing on a host that is set
 // up already.
@@ -141,7 +150,7 @@ func (o Init) askPath(w *domainWizard) (receiver string, err error) {
 
 	if !o.outside[0].isGiven() && isInteractive(w.cmd) {
 		w.cmd.PrintErrf("\nTo monitor inbound mail, test messages must come from another provider.\n"+
-			"Name a relay (%s), an SMTP server, or the\naddress of a mailbox there.\n", relayChoices)
+			"Give the address of a mailbox there, an SMTP server, or one of these relays:\n%s.\n", relayChoices())
 	}
 	if err := w.addOutsideAccount(o.outside[0]); err != nil {
 		return "", err
@@ -320,10 +329,12 @@ func findControls(ctx context.Context, dial probes.DialFunc) (controls []string)
 func (o Init) writeNextSteps(w *domainWizard) {
 	out, h, n := w.cmd.OutOrStdout(), w.host, w.node()
 	fmt.Fprintf(out, "\nWrote %s, with its secrets beside it.\nStart the monitor:\n\n  %s\n\n", h.File, h.StartCommand())
-	fmt.Fprintf(out, "It sends a test message every %s, and shows the results at\n%s.",
-		n.File.Intervals(n.File.Services...), n.LocalURL)
+
+	first := n.File.Services[0] // inbound mail, if that is monitored
+	fmt.Fprintf(out, "An outage of %s mail %s.\n", first.Path.Direction, n.File.DescribeAlert(first))
+	fmt.Fprintf(out, "Status page: %s.", n.LocalURL)
 	if len(n.Destinations) > 0 {
-		fmt.Fprint(out, " To send a test alert: ", h.Command("alert test"))
+		fmt.Fprint(out, " For a test alert: ", h.Command("alert test"))
 	}
 	fmt.Fprintln(out)
 

@@ -29,7 +29,18 @@ func (o *chatFlags) addFlags(f *pflag.FlagSet) {
 	f.StringVar(&o.url, "chat", "", "URL of a chat room's incoming webhook, as `file:PATH` or env:NAME")
 	f.StringVar(&o.use, "chat-for", "", "`WHAT` the room gets: alerts, tickets or both; default: both")
 	f.StringVar(&o.kind, "chat-type", "",
-		"`TYPE` of the room, if its URL does not show it: slack (also Mattermost and Rocket.Chat), teams or google-chat")
+		"`TYPE` of the room, if its URL does not show it: "+describeRoomTypes())
+}
+
+func listRoomTypes() (names []string) {
+	for _, t := range config.ChatRoomTypes {
+		names = append(names, string(t))
+	}
+	return names
+}
+
+func describeRoomTypes() string {
+	return strings.Join(listRoomTypes(), ", ") + "; Mattermost takes slack"
 }
 
 // chatRoom is a chat room, and what it gets. The zero value means none.
@@ -89,8 +100,8 @@ func (o chatFlags) askDestination(cmd *Console) (d config.NodeDestination, err e
 		return d, nil
 	}
 
-	q = question{flag: "--chat-type", text: "Type of the room (teams, google-chat, or slack, also for Mattermost)"}
-	kind, err := q.askChoice(cmd, o.kind, string(config.Slack), string(config.Teams), string(config.GoogleChat))
+	q = question{flag: "--chat-type", text: "Type of the room (" + describeRoomTypes() + ")"}
+	kind, err := q.askChoice(cmd, o.kind, listRoomTypes()...)
 	d.Type = config.DestinationType(kind)
 	return d, err
 }

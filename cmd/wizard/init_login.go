@@ -148,6 +148,7 @@ func (l login) addTo(s *setup.Sketch, statusPage string) (setup.Fields, error) {
 	}
 
 	text := "# The users of the status page. For another one's hash, run `htpasswd -nBC 10 NAME`.\n" +
+		"# That program is in the package apache2-utils, or httpd-tools on Red Hat.\n" +
 		fmt.Sprintf("basic_auth_users:\n  %q: %q\n", l.user, l.hash)
 	host := "127.0.0.1"
 	if l.cert != nil {

@@ -23,10 +23,9 @@ type Account struct {
 	// an address.
 	Address string `yaml:"address,omitempty"`
 
-	// Provider is the company that runs the account. The server names are built in for google, microsoft, fastmail,
-	// icloud, yahoo, mailbox.org, posteo, migadu, and the relays postmark, mailgun and sendgrid. The relay ses needs
-	// smtp. Default: one of those providers if the servers or the address identify it, and otherwise the domain of the
-	// servers.
+	// Provider is the company that runs the account. There are presets for [providers.Names]. They know the names of
+	// the servers, except that the relay ses needs smtp. Default: one of those providers if the servers or the address
+	// identify it, and otherwise the domain of the servers.
 	Provider string `yaml:"provider,omitempty"`
 
 	// SMTP is the host or host:port of its submission server; the usual port is 465, and 587 at a

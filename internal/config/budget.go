@@ -347,17 +347,6 @@ func (l *limit) describeVolume() string {
 		l.verb, plural(l.usual(), "message"), most, l.perDay)
 }
 
-// Intervals returns the interval of the services for people: "2m", or "2m to 16m".
-func (f *File) Intervals(services ...*Service) string {
-	byInterval := func(a, b *Service) int { return cmp.Compare(a.Interval, b.Interval) }
-	fastest := slices.MinFunc(services, byInterval).Interval
-	slowest := slices.MaxFunc(services, byInterval).Interval
-	if fastest == slowest {
-		return duration.FormatSetting(fastest)
-	}
-	return duration.FormatSetting(fastest) + " to " + duration.FormatSetting(slowest)
-}
-
 // intervalOf returns the time between the scheduled canaries of one route, from all regions together.
 func (f *File) intervalOf(s *Service, r *Route) time.Duration {
 	if r.IsWitness {
@@ -377,7 +366,11 @@ func (f *File) alertsWithin(s *Service, interval time.Duration) time.Duration {
 	return interval + max(confirmed, lasted)
 }
 
-func (f *File) describeAlert(s *Service, interval time.Duration) string {
+// DescribeAlert says how soon an outage of one of the file's services is reported, as the end of a sentence:
+// "raises an alert after about 3m40s, and within 5m5s".
+func (f *File) DescribeAlert(s *Service) string { return f.describeAlertAt(s, s.Interval) }
+
+func (f *File) describeAlertAt(s *Service, interval time.Duration) string {
 	latest := f.alertsWithin(s, interval)
 	return fmt.Sprintf("raises an alert after about %s, and within %s",
 		duration.FormatSetting((latest - interval/2 - f.Timing.Overdue/2).Round(10*time.Second)),
@@ -398,7 +391,7 @@ func (f *File) describeSpeed(s *Service) string {
 	if len(f.Voters(s)) > 1 {
 		every += ", from the regions in turn"
 	}
-	return fmt.Sprintf("a test message every %s; an outage %s", every, f.describeAlert(s, s.Interval))
+	return fmt.Sprintf("a test message every %s; an outage %s", every, f.DescribeAlert(s))
 }
 
 // listGroups returns the services whose mail crosses the same companies in the same direction, if they are several.
@@ -430,7 +423,7 @@ func (f *File) describeGroups() (facts []string) {
 
 		s := group[0]
 		facts = append(facts, fmt.Sprintf("provider %s: an outage of the %s mail of all %s %s",
-			s.Provider, s.Path.Direction, plural(len(group), "domain"), f.describeAlert(s,
+			s.Provider, s.Path.Direction, plural(len(group), "domain"), f.describeAlertAt(s,
 				time.Duration(float64(roster.Day)/perDay))))
 	}
 	return facts
@@ -455,7 +448,7 @@ func (c adviser) warnAboutLimits() {
 			warned[l.account] = true
 			c.warnf(entry("accounts", l.account),
 				"%s %s at most %d messages a day, so an outage of %s alone %s. If your plan allows more, set daily_limit",
-				l.login, l.verb, l.perDay, slowest.Name, c.f.describeAlert(slowest, slowest.Interval))
+				l.login, l.verb, l.perDay, slowest.Name, c.f.describeAlertAt(slowest, slowest.Interval))
 		}
 	}
 }

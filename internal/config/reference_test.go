@@ -13,6 +13,8 @@ import (
 	"time"
 
 	"github.com/google/go-cmp/cmp"
+
+	"mailquorum/internal/providers"
 )
 
 // referenceHead is the part of docs/configuration.md that is written by hand.
@@ -206,7 +208,11 @@ func (c comments) add(t *ast.TypeSpec, doc *ast.CommentGroup) {
 	}
 }
 
-func oneLine(doc *ast.CommentGroup) string { return strings.Join(strings.Fields(doc.Text()), " ") }
+// oneLine returns the text of a comment, with the list of providers in place of a link to it.
+func oneLine(doc *ast.CommentGroup) string {
+	text := strings.Join(strings.Fields(doc.Text()), " ")
+	return strings.ReplaceAll(text, "[providers.Names]", providers.Names())
+}
 
 // describe returns the comment of a type, or that of its field without the field's name in Go, which users do not know.
 func (c comments) describe(t reflect.Type, field string) string {
