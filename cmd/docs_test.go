@@ -102,8 +102,8 @@ func TestDocumentedFiles(t *testing.T) {
 	}
 }
 
-func TestTheFileOfTheReadmeWithItsSecrets(t *testing.T) {
-	file := yamlBlock.FindStringSubmatch(readDocuments(t)["README.md"])[1]
+func TestTheReferenceFileWithItsSecrets(t *testing.T) {
+	file := yamlBlock.FindStringSubmatch(readDocuments(t)["docs/reference-file.md"])[1]
 	h := newWorld(t).newHost("eu")
 	h.write(h.file, file)
 	h.want(exitFailure, "config check", "secrets/inside", "secrets/dead-man")
@@ -116,10 +116,10 @@ func TestTheFileOfTheReadmeWithItsSecrets(t *testing.T) {
 	h.want(exitOK, "config check", "example.com-inbound", "example.com-outbound", "example.com-internal")
 }
 
-func TestTheFiguresOfTheReadme(t *testing.T) {
-	readme := readDocuments(t)["README.md"]
+func TestTheFiguresOfTheReferenceFile(t *testing.T) {
+	page := readDocuments(t)["docs/reference-file.md"]
 	h := newWorld(t).newHost("eu")
-	h.write(h.file, yamlBlock.FindStringSubmatch(readme)[1])
+	h.write(h.file, yamlBlock.FindStringSubmatch(page)[1])
 	output := h.want(exitOK, "config check --without-secrets")
 
 	var figures []string
@@ -133,10 +133,24 @@ func TestTheFiguresOfTheReadme(t *testing.T) {
 	}
 
 	for _, figure := range figures {
-		if !strings.Contains(readme, figure) {
-			t.Errorf("the README lacks %q", figure)
+		if !strings.Contains(page, figure) {
+			t.Errorf("docs/reference-file.md lacks %q", figure)
 		}
 	}
+}
+
+func TestTheFiguresOfTheReadme(t *testing.T) {
+	readme := readDocuments(t)["README.md"]
+	h := newWorld(t).newHost("eu")
+	h.write(h.file, yamlBlock.FindStringSubmatch(readme)[1])
+	output := h.want(exitOK, "config check --without-secrets")
+
+	estimate := regexp.MustCompile(`bound: .* (raises an alert after about \w+, and within \w+)`)
+	times := estimate.FindAllStringSubmatch(output, -1)
+	if len(times) != 2 {
+		t.Fatalf("want inbound and outbound mail in:\n%s", output)
+	}
+	h.wantPresent(readme, times[0][1], times[1][1])
 }
 
 var (

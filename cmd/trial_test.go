@@ -36,7 +36,7 @@ func ticketSubjects(n *cluster.Internet) (lines string) {
 	return lines
 }
 
-// TestTheFirstWeek follows the README's steps.
+// TestTheFirstWeek follows the manual's steps.
 func TestTheFirstWeek(t *testing.T) {
 	const id = "delivery/acme/1"
 	onSite(t, trialFile, func(s site) {

@@ -57,7 +57,7 @@ func TestStory(t *testing.T) {
 			b.Errorf("the pager has %+v, want one alert that is resolved", alerts)
 		}
 		b.checkLength(printed)
-		b.checkReadme(printed)
+		b.checkQuote(printed)
 		if tickets := b.Outside1.Deliveries(); len(tickets) != 2 {
 			b.Errorf("%d tickets were mailed, want that about the backlog and its resolve", len(tickets))
 		}
@@ -103,7 +103,7 @@ func (b *bubble) checkLength(printed string) {
 	}
 }
 
-func TestTheDemoUsesTheFileOfTheReadme(t *testing.T) {
+func TestTheDemoUsesTheReferenceFile(t *testing.T) {
 	simulated := strings.NewReplacer(
 		"canary-k3f9@example.com", "canary@example.test",
 		"mail.example.com", "mail.tenant.test",
@@ -122,23 +122,23 @@ func TestTheDemoUsesTheFileOfTheReadme(t *testing.T) {
 		"dns://9.9.9.9", "tls://control-2.test",
 		"dns://208.67.222.222", "tls://control-3.test",
 	)
-	file := regexp.MustCompile(" *#.*").ReplaceAllString(readmeBlock(t, "yaml"), "")
+	file := regexp.MustCompile(" *#.*").ReplaceAllString(readBlock(t, "yaml"), "")
 
 	if want := simulated.Replace(file); !slices.Equal(strings.Fields(cluster.ReferenceFile), strings.Fields(want)) {
-		t.Errorf("the demo's file is\n%s\nbut that of the README, with the simulated names, is\n%s", cluster.ReferenceFile, want)
+		t.Errorf("the demo's file is\n%s\nbut the manual's, with the simulated names, is\n%s", cluster.ReferenceFile, want)
 	}
 }
 
-// readmeBlock returns the README's first block of code in a language.
-func readmeBlock(t *testing.T, language string) string {
-	readme, err := os.ReadFile("../README.md")
+// readBlock returns the first block of code in a language from the manual's page about the reference file.
+func readBlock(t *testing.T, language string) string {
+	text, err := os.ReadFile("../docs/reference-file.md")
 	if err != nil {
 		t.Fatal(err)
 	}
 
-	block := regexp.MustCompile("(?s)```" + language + "\n(.+?)\n```").FindSubmatch(readme)
+	block := regexp.MustCompile("(?s)```" + language + "\n(.+?)\n```").FindSubmatch(text)
 	if block == nil {
-		t.Fatalf("the README has no block of %s", language)
+		t.Fatalf("the page has no block of %s", language)
 	}
 	return string(block[1])
 }
@@ -161,15 +161,15 @@ func (b *bubble) checkLegs() {
 	}
 }
 
-// checkReadme checks that the demo prints the lines that the README quotes. An ellipsis stands for any text,
+// checkQuote checks that the demo prints the lines that the manual quotes. An ellipsis stands for any text,
 // and a time for any time.
-func (b *bubble) checkReadme(printed string) {
-	for line := range strings.SplitSeq(readmeBlock(b.T, "text"), "\n") {
+func (b *bubble) checkQuote(printed string) {
+	for line := range strings.SplitSeq(readBlock(b.T, "text"), "\n") {
 		pattern := strings.ReplaceAll(regexp.QuoteMeta(line), "…", ".*")
 		pattern = regexp.MustCompile(`\d\d:\d\d`).ReplaceAllLiteralString(pattern, `\d\d:\d\d`)
 		at := regexp.MustCompile(pattern + "\n").FindStringIndex(printed)
 		if at == nil {
-			b.Fatalf("the README quotes %q, which the demo does not print at that place", line)
+			b.Fatalf("the manual quotes %q, which the demo does not print at that place", line)
 		}
 		printed = printed[at[1]:]
 	}

@@ -27,7 +27,7 @@ func (f figures) cells(beginning string) []string {
 	return nil
 }
 
-// outcome says in the README's words what a fault has brought in most trials.
+// outcome says in the manual's words what a fault has brought in most trials.
 func (f figures) outcome(fault string) string {
 	cells := f.cells(fault + " |")
 	alertedAfter, ticketAfter := cells[3], cells[5]
@@ -50,7 +50,7 @@ func (f figures) minutes(cell string) string {
 	return fmt.Sprintf("%d minutes", d.Round(time.Minute)/time.Minute)
 }
 
-// healthyRow returns the README's row about a provider that never fails.
+// healthyRow returns the manual's row about a provider that never fails.
 func (f figures) healthyRow() string {
 	cells := f.cells("in ")
 	days := strings.Fields(cells[0])[1]
@@ -74,7 +74,7 @@ func TestTheReadmeHasTheSimulatorsFigures(t *testing.T) {
 	f := figures{t, read("../docs/decision.md")}
 
 	want := "| what happens | what you get |\n|---|---|\n"
-	for _, row := range []struct{ inReadme, inSimulator string }{
+	for _, row := range []struct{ inManual, inSimulator string }{
 		{"the gateway holds all inbound mail", "all held"},
 		{"it holds all outbound mail", "outbound mail held"},
 		{"30 % of the inbound mail is lost", "30 % lost"},
@@ -83,7 +83,7 @@ func TestTheReadmeHasTheSimulatorsFigures(t *testing.T) {
 		{"only one region's mail is refused", "one region is refused"},
 		{"mail is held for one minute", "held for a minute"},
 	} {
-		want += fmt.Sprintf("| %s | %s |\n", row.inReadme, f.outcome(row.inSimulator))
+		want += fmt.Sprintf("| %s | %s |\n", row.inManual, f.outcome(row.inSimulator))
 	}
 	want += f.healthyRow()
 
@@ -91,8 +91,16 @@ func TestTheReadmeHasTheSimulatorsFigures(t *testing.T) {
 	want += fmt.Sprintf("\nWe replayed %s public incidents, and estimate that this setup would have sent an alert for %s, and a ticket for %s. "+
 		"Another %s would have shown only in the provider's own notices, and %s not at all.\n", all[1], all[2], all[3], all[4], all[5])
 
+	healthy := strings.Split(strings.Trim(f.healthyRow(), "| \n"), " | ")
+	alerts, _, _ := strings.Cut(healthy[1], ",")
+	summary := fmt.Sprintf("Held mail gave %s, and %s gave %s. "+
+		"Of %s public incidents, we estimate that it would have sent an alert for %s, and a ticket for %s.",
+		f.outcome("all held"), healthy[0], alerts, all[1], all[2], all[3])
+
 	unwrap := strings.NewReplacer("\n", " ").Replace
-	if !strings.Contains(unwrap(read("../README.md")), unwrap(want)) {
-		t.Errorf("by docs/decision.md, the README must say:\n%s", want)
+	for page, want := range map[string]string{"docs/reference-file.md": want, "README.md": summary} {
+		if !strings.Contains(unwrap(read("../"+page)), unwrap(want)) {
+			t.Errorf("by docs/decision.md, %s must say:\n%s", page, want)
+		}
 	}
 }

@@ -16,8 +16,8 @@ type HTTP struct {
 
 	// LoginListen is the host:port at which coordinators serve the status page and the API behind a login, with forms
 	// for silences, notes and other actions. Each needs web.yml in its configuration directory, with users and perhaps
-	// TLS, in the format of Prometheus. A host that has joined may do without, unless url
-	// may lead to it. The login needs url too, unless it is on loopback. Default: none.
+	// TLS, in the format of Prometheus. A host that has joined needs that file only if url can lead to it. The login
+	// needs url too, unless it is on loopback. Default: none.
 	LoginListen string `yaml:"login_listen,omitempty"`
 
 	// MetricsListen is the host:port of a server for /metrics, /-/healthy and /-/ready alone, without

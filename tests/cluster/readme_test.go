@@ -1,0 +1,66 @@
+//go:build !race
+
+package cluster
+
+import (
+	"os"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+
+	"mailquorum/tests/fake/mailsim"
+)
+
+// readFirstSetup returns the README's first file with the names of the simulated hosts, and the time within which the
+// README says that it alerts.
+func readFirstSetup(t *testing.T) (file string, alertsWithin time.Duration) {
+	readme, err := os.ReadFile("../../README.md")
+	found := regexp.MustCompile("(?s)```yaml\n(.+?)```.*, and within (\\w+)").FindStringSubmatch(string(readme))
+	if found == nil {
+		t.Fatalf("the README has no file, or no time for its alert (%v)", err)
+	}
+	if alertsWithin, err = time.ParseDuration(found[2]); err != nil {
+		t.Fatal(err)
+	}
+
+	return strings.NewReplacer(
+		"mail.example.com", "mail.tenant.test",
+		"example.com", Domain,
+		"example.org", "outside-1.test",
+
+		// The simulated network has only private addresses, and no UDP.
+		"type: slack", "type: slack, allow: [10.0.0.0/8]",
+		"dns://1.1.1.1", "tls://control-1.test",
+		"dns://9.9.9.9", "tls://control-2.test",
+		"dns://208.67.222.222", "tls://control-3.test",
+	).Replace(found[1]), alertsWithin
+}
+
+// The README's first setup has one host, two mailboxes and a chat room.
+func TestTheFirstSetupOfTheReadmeReportsAnOutage(t *testing.T) {
+	file, alertsWithin := readFirstSetup(t)
+	inWorld(t, file, func(b *bubble) {
+		b.startUnproven(file)
+		time.Sleep(15 * time.Minute)
+		if posts := b.Room.Messages(); len(posts) > 0 {
+			b.Fatalf("while mail works, the room has got %q", posts)
+		}
+
+		b.Gateway.Set(mailsim.Hold)
+		b.within(alertsWithin, "the alert", func() bool { return len(b.findPosts(alertMark)) > 0 })
+		time.Sleep(10 * time.Minute)
+
+		b.Gateway.Set(mailsim.Normal)
+		b.Gateway.Release(mailsim.In)
+		b.Gateway.Release(mailsim.Out)
+		b.within(10*time.Minute, "the resolve", func() bool { return len(b.findPosts(resolveMark)) > 0 })
+		time.Sleep(10 * time.Minute)
+
+		b.Log(strings.Join(b.Room.Messages(), "\n\n"))
+		alerts, resolves := b.findPosts(alertMark), b.findPosts(resolveMark)
+		if len(alerts) != 1 || len(resolves) != 1 || !strings.Contains(alerts[0].Text, "Mimecast") {
+			b.Errorf("the room has %d alerts and %d resolves, want one of each, and Mimecast named", len(alerts), len(resolves))
+		}
+	})
+}
