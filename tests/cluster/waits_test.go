@@ -13,7 +13,7 @@ import (
 )
 
 // TestWaitsWithTheDefaults measures what counts canaries or waits for them, at the default pace and limits.
-// With -v it prints the times of docs/measurements.md.
+// With -v it prints the times.
 func TestWaitsWithTheDefaults(t *testing.T) {
 	isAlerted := func(b *bubble, kind api.SubjectKind) func() bool {
 		return func() bool {
