@@ -69,7 +69,7 @@ func TestRemoveEntryOnlyDeletes(t *testing.T) {
 		"one line each":     "domains:  # ours\n  " + a + "\n  # a note\n«  " + b + "  # its own\n»\n  # the next\n  " + c + "\n",
 		"blocks":            "domains:\n«  \"b.test\":\n    account: b\n\n    outside:\n    - c\n    # bypass: d\n»  " + c + "\n",
 		"the last block":    "domains:\n  " + a + "\n«  b.test:\n    account: b\n»\n# about the name\nname: x\n",
-		"the only one":      "domains:\n«  " + b + "\n»routes: {r: {from: a}}\n",
+		"the only one":      "«domains:\n  " + b + "\n»routes: {r: {from: a}}\n",
 		"no final newline":  "domains:\n  " + a + "\n«  " + b + "»",
 		"first in a flow":   "domains: {«" + b + ", »" + c + "}  # a { comment\n",
 		"amid a flow":       "domains: {" + a + ", «" + b + ",\n  »" + c + "}\n",

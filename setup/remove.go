@@ -69,8 +69,13 @@ func (h Host) parse(text string) (*config.File, error) {
 // without that entry.
 func removeEntry(file, section, name string) (string, error) {
 	text, restore := normalize(file)
-	if _, m := findSection(text, section); m != nil {
-		for _, edited := range removeFromMapping(text, m, name) {
+	if root, m := findSection(text, section); m != nil {
+		edits := removeFromMapping(text, m, name)
+		if len(m.Values) == 1 && !m.IsFlowStyle { // a block without entries is not valid, so its heading goes too
+			edits = removeFromMapping(text, root, section)
+		}
+
+		for _, edited := range edits {
 			if removesOnly(text, edited, section, name) {
 				return restore(edited), nil
 			}
@@ -158,8 +163,8 @@ func removesOnly(before, after, section, name string) bool {
 	entries = maps.Clone(entries)
 	delete(entries, name)
 	want[section] = entries
-	if len(entries) == 0 && got[section] == nil { // a block without entries
-		want[section] = nil
+	if len(entries) == 0 && got[section] == nil {
+		delete(want, section)
 	}
 	return reflect.DeepEqual(want, got)
 }
