@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"mailquorum/coordinator/notify"
+	"mailquorum/coordinator/records/store"
 	"mailquorum/internal/api"
 	"mailquorum/tests/fake/pagersim"
 )
@@ -43,4 +44,28 @@ func TestAnAlertWaitsUntilItsDestinationAcceptsIt(t *testing.T) {
 		sleep(2 * time.Minute)
 		want(t, "waiting once both have it", len(list()), 0)
 	})
+}
+
+func TestOnlyARealAlertWaitsAndSinceItsFirstFailure(t *testing.T) {
+	p := newIdlePipeline(t, 1, notify.Route{To: chatRoom{name: "room"}}, notify.Route{To: chatRoom{name: "untried"}})
+	alert, ticket, drill, update := event(alertID(1)), event(alertID(2)), event(alertID(3)), event(alertID(4))
+	alert.Incident = "delivery/mx/1"
+	ticket.Class = string(api.LevelDegraded)
+	drill.Alert.Subject = api.NewSubject(api.SubjectTest, "mx")
+	update.Revision = "outage-1"
+	p.addReceipt(triggerOf(update.Alert), "room", store.Sent, 1)
+
+	for _, e := range []notify.Event{alert, ticket, drill, update} {
+		job := notify.TriggerJob(atMinute(0), e)
+		p.store.Note(store.Change{Jobs: []store.Job{job}})
+		p.addReceipt(job.JobID, "room", store.Failed, 3)
+		p.addReceipt(job.JobID, "room", store.Failed, 5)
+	}
+
+	waiting := []api.WaitingAlert{
+		{Incident: alert.Incident, Destination: "room", Answer: "busy in minute 5", Since: atMinute(2), IsUnheard: true},
+	}
+	if got := p.ListWaitingAlerts(atMinute(6)); !slices.Equal(got, waiting) {
+		t.Errorf("waiting alerts = %+v, want %+v", got, waiting)
+	}
 }
