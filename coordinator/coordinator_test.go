@@ -414,3 +414,18 @@ func TestARunningCoordinatorTellsAndRemindsANewDestination(t *testing.T) {
 		}
 	})
 }
+
+func TestCheckAlertingFailsOnceAnAlertHasReachedNobodyForFiveMinutes(t *testing.T) {
+	for _, standIn := range []notify.Destination{nil, &team{name: "stand-in"}} {
+		playWith(t, func(cfg *Config) { cfg.Routes = []notify.Route{{To: deaf{}, StandIn: standIn}} }, func(s *stage) {
+			failsAfter := func(minutes int) bool {
+				s.run(minutes, vote.Refused, works)
+				s.c.node.Heartbeat(roster.Coordinator)
+				return s.c.CheckAlerting() != nil
+			}
+			wantEqual(s, "it fails before there is a quorum", failsAfter(0), true)
+			wantEqual(s, "it fails five minutes after the onset", failsAfter(5), false)
+			wantEqual(s, "it fails a minute later", failsAfter(1), standIn == nil)
+		})
+	}
+}

@@ -2,10 +2,13 @@ package coordinator
 
 import (
 	"errors"
+	"fmt"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"mailquorum/coordinator/records"
+	"mailquorum/coordinator/records/downtime"
 	"mailquorum/coordinator/records/history"
 	"mailquorum/coordinator/records/store"
 	"mailquorum/internal/api"
@@ -154,6 +157,104 @@ func TestTheDaysAreThoseOfTheMonitorsZone(t *testing.T) {
 		for i, want := range []string{"1 Jan 00:00 10m0s", "2 Jan 00:00 20m0s", "3 Jan 00:00 0s"} {
 			d := days[len(days)-3+i]
 			wantEqual(t, "start and downtime of a day", d.Start.Format("2 Jan 15:04 ")+d.Down.String(), want)
+		}
+	})
+}
+
+// fillHour gives a coordinator an hour of mail, up to now.
+func fillHour(t *testing.T) *Coordinator {
+	c := coordinator(t, store.NewInMemory())
+	fillTimed(t, c, time.Now(), 60, func(int, string) (probes.Outcome, time.Duration) {
+		return probes.Delivered, 3 * time.Second
+	})
+	time.Sleep(time.Hour)
+	return c
+}
+
+// wantRenewal checks that a reading stays the same for some time, and no longer.
+func wantRenewal[T comparable](t *testing.T, what string, after time.Duration, read func() T) {
+	t.Helper()
+	first := read()
+	time.Sleep(after - time.Millisecond)
+	wantEqual(t, what+": read again before "+after.String(), read() != first, false)
+	time.Sleep(time.Millisecond)
+	wantEqual(t, what+": read again after "+after.String(), read() != first, true)
+}
+
+func TestEachPageHasAReadingOfItsOwn(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := fillHour(t)
+		for _, x := range []struct {
+			service     string
+			length, ago time.Duration
+			messages    int
+		}{
+			{"mail", 20 * time.Minute, 0, 60},
+			{"mail", 10 * time.Minute, 0, 30},
+			{"mail", 10 * time.Minute, 55 * time.Minute, 15},
+			{"mail", 10 * time.Minute, 56 * time.Minute, 12},
+			{"other", 5 * time.Minute, 0, 0},
+			{"mail", 5 * time.Minute, 0, 15},
+		} {
+			until, what := time.Now().Add(-x.ago), fmt.Sprintf("%s in %v until %v ago", x.service, x.length, x.ago)
+			own, _ := c.Traffic([]string{x.service}, x.length, until)
+			wantEqual(t, "messages of "+what, own.Directions[x.service].Mail.Sent, x.messages)
+			group, _ := c.GroupTraffic(map[string][]string{"lane": {x.service}}, x.length, until)
+			wantEqual(t, "messages of a group with "+what, group.Groups["lane"].Mail.Sent, x.messages)
+		}
+
+		for id, age := range map[string]time.Duration{firstIncident: time.Hour, "delivery/provider/2": time.Minute} {
+			lanes, _ := c.IncidentTraffic(api.Incident{ID: id, Onset: time.Now().Add(-age)})
+			wantEqual(t, "time that is drawn for "+id, lanes.Length(), age+10*time.Minute)
+		}
+	})
+}
+
+func TestAReadingLastsUntilItsBarsWouldHaveMoved(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := fillHour(t)
+		time.Sleep(10 * day)
+		for length, want := range map[time.Duration]time.Duration{
+			10 * time.Minute: 5 * time.Second,
+			2 * time.Hour:    10 * time.Second,
+			day:              2 * time.Minute,
+			9 * day:          15 * time.Minute,
+		} {
+			readEnd := func() time.Time { return readTraffic(t, c, length, time.Time{}).To }
+			wantRenewal(t, "the last "+length.String(), want, readEnd)
+
+			time.Sleep(time.Second)
+			c.overview.expireFigures()
+			wantEqual(t, "age of a reading after the figures have changed", time.Since(readEnd()), 0)
+		}
+	})
+}
+
+func TestAReadingGivesUpWithoutATurnOrAHistory(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := fillHour(t)
+		c.overview.turn <- struct{}{}
+		asked := time.Now()
+		_, err := readInTurn(c, loadAfter(0, 1))()
+		wantEqual(t, "error without a turn", err, api.ErrUnavailable)
+		wantEqual(t, "wait for a turn", time.Since(asked), 10*time.Second)
+
+		_, err = readInTurn(coordinator(t, store.NewInMemory()), loadAfter(0, 1))()
+		wantEqual(t, "error without a history", err, records.ErrNoHistory)
+	})
+}
+
+func TestTheDaysOfANewMonitorAreMeasuredMoreOften(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := coordinator(t, store.NewInMemory())
+		for age, want := range map[time.Duration]time.Duration{
+			time.Minute: 15 * time.Second, 40 * time.Minute: 5 * time.Minute, day: 15 * time.Minute,
+		} {
+			c.overview.days.value = map[string][]downtime.Span{
+				"old": {{State: downtime.Unknown}, {From: time.Now().Add(-age), State: downtime.Up}},
+				"new": {{From: time.Now(), State: downtime.Up}},
+			}
+			wantEqual(t, "greatest age of the days after "+age.String(), c.maxAgeOfDays(), want)
 		}
 	})
 }

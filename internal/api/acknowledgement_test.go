@@ -23,3 +23,31 @@ func TestWhichAcknowledgementCoversTheSecondAlert(t *testing.T) {
 		}
 	}
 }
+
+func TestTheTimelineShowsTheLastAlertAndItsFirstAcknowledgement(t *testing.T) {
+	at := func(second int) time.Time { return time.Unix(int64(second), 0) }
+	in := Incident{Timeline: []Event{
+		{What: Alerted, AlertNumber: 2, At: at(110)},
+		{What: Alerted, AlertNumber: 2, At: at(100)},
+		{What: Alerted, AlertNumber: 2, At: at(120)},
+		{What: Alerted, At: at(10), Via: "pager"},
+		{What: Ticketed, AlertNumber: 3, At: at(130), Via: "desk"},
+		{What: Acknowledged, At: at(40), By: "a minute early"},
+		{What: Acknowledged, At: at(150), By: "second"},
+		{What: Acknowledged, At: at(41), By: "first"},
+		{What: Acknowledged, At: at(160), By: "third"},
+	}}
+
+	if number, raised := in.LastAlert(); number != 2 || !raised.Equal(at(100)) {
+		t.Errorf("the last alert is number %d of second %d, want 2 of 100", number, raised.Unix())
+	}
+	if e, _ := in.FindAcknowledgement(2, at(100)); e.By != "first" {
+		t.Errorf("its acknowledgement is %q, want the first", e.By)
+	}
+	if got := Names(in.AlertedThrough([]string{"desk", "pager", "other"})); got != "pager" {
+		t.Errorf("alerted through %s, want only the pager", got)
+	}
+	if (Incident{Alerted: at(10), Closed: at(20)}).HasOpenAlert() {
+		t.Error("a closed incident has an open alert")
+	}
+}

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"mailquorum/internal/api"
+	"mailquorum/internal/decision/vote"
 )
 
 func TestReminder(t *testing.T) {
@@ -33,6 +34,31 @@ func TestReminder(t *testing.T) {
 		}, "\n")
 		if got := Reminder(alert, in, now).String(); got != want {
 			t.Errorf("got:\n%s\nwant:\n%s", got, want)
+		}
+	}
+}
+
+func TestAReminderCallsMailRefusedOnlyIfAQuorumSawThat(t *testing.T) {
+	in := api.Incident{Subject: "delivery/mimecast"}
+	in.Votes.Ballots = []vote.Row{{Region: "eu"}, {Region: "us"}, {Region: "ap"}}
+	in.Mail = api.Mail{Sent: 12, OnTime: 2, Missing: 4, Lost: 1, Failed: 2, Unknown: 3}
+	in.MailByRegion = map[string]api.Mail{"eu": {Failed: 2}}
+	if got, want := describeMailSoFar(in), "Of 9 test messages since then, 7 have not arrived."; got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+
+	in.Subject = "blind/mimecast"
+	if got := Reminder(Notification{}, in, in.Onset).String(); strings.Contains(got, "test messages") {
+		t.Errorf("the reminder of a blind monitor counts test messages:\n%s", got)
+	}
+}
+
+func TestAnAcknowledgementQuotesItsComment(t *testing.T) {
+	for text, want := range map[string]string{"by ann": "", "by ann: calling them": "Their comment: calling them\n"} {
+		got := Acknowledgement(api.Incident{ID: "delivery/mimecast/1"}, api.Event{By: "ann", Text: text}, nil).String()
+		want = "ann has acknowledged the alert for delivery/mimecast/1.\n" + want + RemindersEnd
+		if !strings.HasSuffix(got, want) {
+			t.Errorf("got:\n%s\nwant it to end with:\n%s", got, want)
 		}
 	}
 }
