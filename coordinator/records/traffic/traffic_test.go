@@ -249,3 +249,127 @@ func TestNinetyDaysOfMessagesTakeLittleMemory(t *testing.T) {
 		t.Errorf("got %d bars, want 90 of 8,640 messages each", len(bars))
 	}
 }
+
+func TestDeliveryTimesAreThoseOfScheduledMessages(t *testing.T) {
+	outage := api.Incident{Subject: "delivery/acme", Services: []string{"mail"}, Onset: at(10)}
+	s := Service{Name: "mail", Incidents: []api.Incident{outage}}
+	last := sent(30, downtime.Result{Outcome: probes.Delivered, Confirm: true}, 60)
+	last.Waited = 2 * time.Minute
+	canaries := []downtime.Canary{last}
+	for i := range 20 {
+		c := sent(i, onTime, time.Duration(i+1))
+		canaries = append(canaries, c, sent(i, last.Result, 100),
+			sent(i, downtime.Result{Outcome: probes.Delivered, SetAside: excuse.Port}, 200),
+			sent(i, downtime.Result{Outcome: probes.Delivered, IsScan: true}, 3000))
+	}
+
+	counter, group := Counter{Service: s}, NewGroup(minutes(0, 120))
+	for _, c := range canaries {
+		counter.Add(c)
+		c.Route = c.ID.String()
+		group.Add(s, c)
+	}
+
+	want := api.DirectionTraffic{LastArrival: at(33)}
+	want.Median, want.P95, want.Usual = 10*time.Second, 19*time.Second, 5*time.Second
+	if diff := cmp.Diff(want, counter.Count(minutes(0, 120), nil)); diff != "" {
+		t.Errorf("messages of 1 to 20 s, of which the last ten were in an outage (-want +got):\n%s", diff)
+	}
+	if got := group.Draw(); got.Usual != want.Usual || got.Slot != 2*time.Minute {
+		t.Errorf("a group usually takes %v and has slots of %v, want 5 s and 2 min", got.Usual, got.Slot)
+	}
+}
+
+func TestAMessageHasNoResultOnlyAfterItsDeadline(t *testing.T) {
+	c := sent(0, underWay, 0)
+	for name, x := range map[string]struct {
+		summarized recorded
+		age        time.Duration
+		want       int
+	}{
+		"at the deadline":         {serviceOf(c), 5 * time.Minute, 0},
+		"after it":                {serviceOf(c), 5*time.Minute + time.Second, 1},
+		"before it is summarized": {serviceOf(), time.Hour, 0},
+	} {
+		counter := Counter{Service: x.summarized.Service}
+		counter.Watch.Now = c.Sent.Add(x.age)
+		counter.Add(c)
+		if got := counter.Count(minutes(0, 60), nil); got.NoResult != x.want || got.Mail != (api.Mail{}) {
+			t.Errorf("%s: %d have no result beside %+v, want %d beside nothing", name, got.NoResult, got.Mail, x.want)
+		}
+	}
+}
+
+func TestABarHasTheFactsOfItsMessage(t *testing.T) {
+	c := sent(3, downtime.Result{Outcome: probes.InFlight, Confirm: true, SetAside: excuse.Clock}, 7)
+	c.Route = "relay"
+	want := api.Canary{
+		ID: c.ID, Service: "mail", Region: "eu", Route: "relay", Sent: at(3),
+		Fate: api.FateSetAside, Latency: 7 * time.Second, IsFollowUp: true, SetAside: excuse.Clock,
+	}
+	if diff := cmp.Diff(want, serviceOf().Describe(c)); diff != "" {
+		t.Errorf("Describe (-want +got):\n%s", diff)
+	}
+}
+
+func TestTheTroubleOfTwoIncidentsStaysApart(t *testing.T) {
+	got := listTrouble([]downtime.Span{
+		{From: at(0), To: at(4), State: downtime.Down, Incident: "first"},
+		{From: at(4), To: at(6), State: downtime.Down, Incident: "second"},
+		{From: at(6), To: at(9), State: downtime.Degraded, Incident: "second"},
+	})
+	if len(got) != 3 {
+		t.Errorf("got %+v, want all three spans", got)
+	}
+}
+
+func TestTheSlotsOfEachPeriod(t *testing.T) {
+	for length, want := range map[int]time.Duration{
+		2: 10 * time.Second, 120: time.Minute, 121: 2 * time.Minute,
+		1440: 15 * time.Minute, 7 * 1440: 2 * time.Hour, 90 * 1440: 24 * time.Hour,
+	} {
+		r := minutes(7, 7+length)
+		slots := divide(r, time.UTC)
+		if got, end := slots[1].Length(), slots[len(slots)-1].To; got != want || !end.Equal(r.To) {
+			t.Errorf("%d minutes have slots of %v until %v, want %v until %v", length, got, end, want, r.To)
+		}
+	}
+}
+
+func TestGapsAreJoinedIfTheyAreNearAndHaveOneReason(t *testing.T) {
+	unreadable := downtime.Result{IsScan: true, HasFailed: true}
+	wrongClock := downtime.Result{Outcome: probes.Failed, SetAside: excuse.Clock}
+	s := serviceOf(sent(-9, unreadable, 60), sent(10, unreadable, 600), sent(12, unreadable, 60),
+		sent(21, unreadable, 60), sent(24, unreadable, 6000),
+		sent(30, cutOff, 0), sent(32, downtime.Result{IsScan: true}, 0), sent(35, cutOff, 0), sent(36, wrongClock, 0))
+	other := serviceOf(sent(50, wrongClock, 0))
+	other.Name = "other"
+
+	want := []api.Gap{
+		{Range: minutes(10, 22)},
+		{Range: minutes(24, 120)},
+		{Range: minutes(30, 35), Excuse: excuse.Network},
+		{Range: minutes(36, 36), Excuse: excuse.Clock},
+		{Range: minutes(50, 50), Excuse: excuse.Clock},
+	}
+	if diff := cmp.Diff(want, drawLanes(minutes(0, 120), s, other).Lanes["eu"].Gaps); diff != "" {
+		t.Errorf("gaps (-want +got):\n%s", diff)
+	}
+}
+
+func TestALineBreaksOnlyAfterAStepAndThreeIntervals(t *testing.T) {
+	canaries := []downtime.Canary{
+		sent(1, refused, 9), sent(2, refused, 9), sent(3, onTime, 4),
+		sent(24, onTime, 0),
+		sent(46, onTime, 6), sent(61, underWay, 0),
+	}
+	want := []api.Sample{
+		{At: at(3), Latency: 4 * time.Second},
+		{At: at(24), Latency: time.Millisecond},
+		{At: at(24)},
+		{At: at(46), Latency: 6 * time.Second},
+	}
+	if diff := cmp.Diff(want, findSamples(canaries, 15*time.Minute, 2*time.Minute)); diff != "" {
+		t.Errorf("samples (-want +got):\n%s", diff)
+	}
+}
