@@ -1,6 +1,7 @@
 package web
 
 import (
+	"fmt"
 	"html"
 	"net/http"
 	"net/http/httptest"
@@ -168,4 +169,131 @@ func TestTicksAreRoundWhenSummerTimeEnds(t *testing.T) {
 		labels += tick.Label + ", "
 	}
 	wantEqual(t, "labels of a week", labels, "23 Oct, 24 Oct, 25 Oct, 26 Oct, 27 Oct, 28 Oct, 29 Oct, ")
+}
+
+// newPercentDrawer returns a drawer of 100 minutes, so that each position is the number of a minute.
+func newPercentDrawer(directions map[string]api.DirectionTraffic, alerts ...time.Time) *laneDrawer {
+	return newLaneDrawer(frame{Now: atMinute(120)}, api.Traffic{Range: between(0, 100), Directions: directions}, alerts)
+}
+
+func TestTheShapeAndHeightOfABarTellItsFate(t *testing.T) {
+	for want, c := range map[string]api.Canary{
+		"ok 20 on time, took 0.5 s":        {Fate: api.FateOnTime, Latency: time.Second / 2},
+		"late 77 late, took 1 min":         {Fate: api.FateDelayed, Latency: time.Minute},
+		"late 100 late, took 1 h":          {Fate: api.FateDelayed, Latency: time.Hour},
+		"failed 100 refused (a follow-up)": {Fate: api.FateFailed, IsFollowUp: true},
+		"wait 100 not arrived":             {Fate: api.FateAwaited},
+		"lost 100 lost":                    {Fate: api.FateLost},
+		"open 30 no result yet":            {Fate: api.FateAwaited, IsUnderWay: true},
+		"unknown 15 not counted":           {Fate: api.FateSetAside},
+	} {
+		b := newMessageBar(c, "", atMinute(120))
+		wantEqual(t, "shape, height and text", fmt.Sprint(b.Shape, " ", 100-b.Top(), " ", describeFate(c)), want)
+	}
+}
+
+func TestTroubleIsPaintedLastAndStopsTheTabKey(t *testing.T) {
+	var bars []api.Bar
+	for i, c := range []api.Canary{
+		{Fate: api.FateMissing}, {Fate: api.FateMissing, IsFollowUp: true}, {Fate: api.FateFailed},
+		{Fate: api.FateUnknown}, {IsUnderWay: true}, {Fate: api.FateOnTime},
+	} {
+		c.Sent = atMinute(20 * i)
+		bars = append(bars, api.Bar{Canary: c, Count: 1})
+	}
+	traffic := api.DirectionTraffic{Lanes: map[string]api.Lane{"eu": {Bars: bars}}}
+	draw := func() []messageBar { return newPercentDrawer(nil).drawBars(traffic, "eu", atMinute(120)) }
+
+	wantPrinted(t, "positions", each(draw(), func(b messageBar) any { return b.bar }),
+		"[{59.35 1.3} {79.35 1.3} {98.7 1.3} {19.78 0.43} {0 1.3} {39.35 1.3}]")
+	wantPrinted(t, "stops", each(draw(), func(b messageBar) any { return b.IsTabStop }),
+		"[false false true false true true]")
+
+	for scheduled, want := range map[int]float64{65: 1, 149: 0.5} {
+		traffic.Lanes["us"] = api.Lane{Bars: append(make([]api.Bar, scheduled), bars[1])}
+		wantEqual(t, fmt.Sprint("width beside a lane of ", scheduled), draw()[0].Width, want)
+	}
+}
+
+func TestASlotEndsWithTheAxis(t *testing.T) {
+	worst := api.Bar{Canary: api.Canary{Sent: atMinute(92), Fate: api.FateFailed}, Count: 2}
+	b := newPercentDrawer(nil).drawSlot(messageBar{}, worst, 15*time.Minute, atMinute(120))
+	wantEqual(t, "position", b.bar, bar{91.25, 7.5})
+	wantEqual(t, "title", b.Title, "09:30 to 09:45: the worst of 2 was refused")
+}
+
+func TestABandSaysHowItsTimeIsKnown(t *testing.T) {
+	for want, s := range map[string]api.Span{
+		"down 08:10 to 08:30: outage of 20 min": spanOf("", api.Down, 10, 30),
+		"unknown 08:10 to 08:30: not monitored": spanOf("", api.Unknown, 10, 30),
+		"slow 09:00 to 10:00: degraded, as the test messages of other domains show": {
+			From: atMinute(60), State: api.Degraded, IsInferred: true,
+		},
+		"down 09:00 to 10:00: outage of 1 h, because the mailbox could not be read": {
+			From: atMinute(60), State: api.Down, Minutes: 60, IsUnreadable: true,
+		},
+	} {
+		b := newPercentDrawer(nil).drawSpan(s, atMinute(120))
+		wantEqual(t, "class and title", b.Class+" "+b.Title, want)
+	}
+}
+
+func TestTheGapsOfAHostShowInEachDirection(t *testing.T) {
+	for why, want := range map[probes.Excuse]string{
+		excuse.Network: "[own] [own] [{50 the monitor's own network: no alert}] []",
+		excuse.Clock:   "[own] [own] [{50 the monitor's own trouble: no alert}] []",
+		excuse.Off:     "[own] [own] [{50 eu did not run}] []",
+		excuse.Setup:   "[own] [] [{50 being set up}] []",
+		"":             "[unreadable] [] [{50 mailbox not readable}] []",
+	} {
+		gaps := []api.Gap{{Range: between(40, 60), Excuse: why}}
+		all := map[string]api.DirectionTraffic{"in": {Lanes: map[string]api.Lane{"eu": {Gaps: gaps}}}}
+		d := newPercentDrawer(all)
+		in, out := d.draw(all["in"], nil, nil, atMinute(120)), d.draw(all["out"], []string{"eu"}, nil, atMinute(120))
+
+		class := func(b band) any { return b.Class }
+		wantEqual(t, "bands and labels of its own direction and of another",
+			fmt.Sprint(each(in.Lanes[0].Bands, class), each(out.Lanes[0].Bands, class), in.Labels, out.Labels), want)
+	}
+}
+
+func TestTheGapsOfRegionsAreJoinedWithinTenMinutes(t *testing.T) {
+	off := func(from, to int) api.Gap { return api.Gap{Range: between(from, to), Excuse: excuse.Off} }
+	d := newPercentDrawer(map[string]api.DirectionTraffic{"in": {Lanes: map[string]api.Lane{
+		"us": {Gaps: []api.Gap{off(1, 10), off(19, 20), off(30, 35)}},
+		"eu": {Gaps: []api.Gap{off(2, 3), {Range: between(5, 19)}}},
+	}}}, atMinute(29))
+
+	describe := func(g joinedGap) any { return []any{g.From.Minute(), g.To.Minute(), g.regions, g.hasAlert} }
+	wantPrinted(t, "minutes, regions and alerts", each(d.joinedGaps, describe),
+		"[[1 20 [eu us] true] [5 19 [eu] false] [30 35 [us] false]]")
+	for _, g := range d.joinedGaps {
+		wantEqual(t, "the joined gap of a gap", findJoinedGap(d.joinedGaps, g.Gap).Gap, g.Gap)
+	}
+}
+
+func TestAnAlertIsLabelledWhereThereIsRoom(t *testing.T) {
+	alerts := []time.Time{atMinute(-1), atMinute(1), atMinute(40), atMinute(54), atMinute(55), atMinute(99), atMinute(101)}
+	c := newPercentDrawer(nil).draw(api.DirectionTraffic{}, []string{"eu"}, alerts, atMinute(120))
+	wantPrinted(t, "lines", c.Lanes[0].Alerts, "[1 40 54 55 99]")
+	wantPrinted(t, "labels", c.Labels, "[{7.2 alert 08:01} {40 alert 08:40} {55 alert 08:55} {97.9 alert 09:39}]")
+}
+
+func TestALineRisesOnlyAtTheSlowMessage(t *testing.T) {
+	var samples []api.Sample
+	for i, seconds := range []time.Duration{2, 6, 19, 0, 5, 0, 3, 4} {
+		samples = append(samples, api.Sample{At: atMinute(10 * i), Latency: seconds * time.Second})
+	}
+	line, dots := newPercentDrawer(nil).drawLine(samples, time.Duration.Seconds)
+	wantEqual(t, "line", line, "M0 2h.1L10 6H20V19M60 3h.1L70 4")
+	wantEqual(t, "dots", dots, "M40 5h.01")
+}
+
+func TestAPastViewLeadsToItsNeighbours(t *testing.T) {
+	v := viewedTime{period: periods[0], At: atMinute(-120), Now: atMinute(120)}
+	wantEqual(t, "earlier", v.Earlier().Link(), "?period=2h&at=2026-11-22T04:00#lanes")
+	wantEqual(t, "later", v.Later().Link(), "?period=2h&at=2026-11-22T08:00#lanes")
+	wantEqual(t, "live", v.Live().Link(), "?period=2h#lanes")
+	wantEqual(t, "its range", formatRange(between(0, 90), v.Now), "Sun 22 Nov, 08:00 to 09:30 UTC")
+	wantEqual(t, "next year", formatRange(between(0, 90), v.Now.AddDate(1, 0, 0)), "Sun 22 Nov 2026, 08:00 to 09:30 UTC")
 }

@@ -10,6 +10,7 @@ import (
 
 	"mailquorum/internal/api"
 	"mailquorum/internal/decision/excuse"
+	"mailquorum/internal/decision/verdict"
 	"mailquorum/internal/roster"
 	"mailquorum/probes"
 )
@@ -162,4 +163,124 @@ func TestThePublicPortHasNoMessage(t *testing.T) {
 			t.Errorf("the public view at %s/ links to a message:\n%s", root, page)
 		}
 	}
+}
+
+func TestEachFateHasItsToneAndReason(t *testing.T) {
+	for _, c := range []struct {
+		fate       api.Fate
+		outcome    probes.Outcome
+		tone, says string
+	}{
+		{api.FateOnTime, probes.Delivered, "up", "on time"},
+		{api.FateOnTime, probes.Junked, "slow", "junk"},
+		{api.FateDelayed, probes.Late, "slow", "was late"},
+		{api.FateFailed, probes.Failed, "down", "as a bounce"},
+		{api.FateLost, probes.Lost, "down", "is lost"},
+		{api.FateUnknown, probes.Unknown, "none", "may have missed its arrival"},
+		{api.FateAwaited, probes.Ambiguous, "down", "did not confirm"},
+		{api.FateMissing, probes.Unknown, "down", "may have bounced"},
+	} {
+		m := api.Message{Details: probes.Canary{Outcome: c.outcome, Stage: probes.StageTransit}}
+		m.Fate = c.fate
+		tone, headline, reason := explainFate(m, []leg{{IsMarked: true}})
+		wantEqual(t, "tone of "+headline, tone, c.tone)
+		wantTexts(t, "a message without Received fields", headline+reason, []string{c.says}, "longest step")
+	}
+
+	deferred := probes.Canary{Stage: probes.StageData, Reply: probes.Reply{Code: 451}}
+	wantEqual(t, "a deferral", describeRefusal(deferred), "At the step DATA, the server answered: 451")
+	deferred.Reporter = "mx.acme.test"
+	wantEqual(t, "its bounce", describeRefusal(deferred), "It was accepted, and then came back as a bounce: 451")
+}
+
+func TestAMessageIsNotCalledMissingIfNobodyCanLook(t *testing.T) {
+	for _, fate := range []api.Fate{api.FateAwaited, api.FateMissing} {
+		f, path := withMessage(func(m *api.Message) { m.Fate, m.Details.Outcome, m.IsFollowUp = fate, probes.Lost, true })
+		f.status.Services[1].Condition = verdict.Unreadable
+		wantPage(t, f, path, "has not arrived", "It is a follow-up")
+		f.status.Services[2].Condition = verdict.Unreadable
+		wantPage(t, f, path, "has not been seen yet")
+
+		f.status.Services, f.message.IsThinned = nil, true
+		_, page, _ := get(t, Handler(f, Options{}), path)
+		wantTexts(t, "that of a removed domain", page, []string{"no longer looked for"}, "?domain=", "SPF", "since then")
+	}
+}
+
+func TestTheFactsOfAMessageLeaveOutWhatIsNotKnown(t *testing.T) {
+	list := func(all facts) (text string) {
+		for _, f := range all {
+			text += f.Name + ": " + f.Value + "; "
+		}
+		return strings.TrimSuffix(text, "; ")
+	}
+
+	busy := probes.Reply{Code: 451, Text: "busy"}
+	for want, c := range map[string]probes.Canary{
+		"Reply: 451 busy":                 {Reply: busy, Error: "it is busy", Folder: "INBOX"},
+		"Reply: 451 busy; Error: hung up": {Reply: busy, Error: "hung up"},
+		"Folder: INBOX":                   {Outcome: probes.Delivered, Folder: "INBOX", Copies: 1},
+
+		"Copies: 2; Changed on the way: body": {Outcome: probes.Delivered, Copies: 2, Altered: []string{"body"}},
+
+		"Bounce: 451 busy; Bounce written by: a; Refused by: b":     {Reply: busy, Reporter: "a", Remote: "b"},
+		"Greylisted: for 5 min, which the delivery time leaves out": {Greylisted: 5 * time.Minute},
+
+		"Connection: without TLS: not offered":          {TLS: probes.TLSFacts{Missing: "not offered"}},
+		"Connection: TLS 1.2, certificate not verified": {TLS: probes.TLSFacts{Version: "TLS 1.2"}},
+		"Connection: TLS 1.3, certificate valid until 22 November 2026, issued by CA": {
+			TLS: probes.TLSFacts{Version: "TLS 1.3", Verified: true, NotAfter: atMinute(0), Issuer: "CA"},
+		},
+	} {
+		wantEqual(t, "replies", list(listReplies(c)), want)
+	}
+
+	f, _ := withMessage(func(m *api.Message) {
+		c, zone := &m.Details, time.FixedZone("CET", 3600)
+		c.Sent, c.Seen = c.Sent.In(zone), c.Seen.In(zone)
+		c.ArrivedMessageID, c.Egress, c.Server, c.Route, c.Mailbox = "<new>", "192.0.2.1", "192.0.2.2", "relay", "second"
+	})
+	wantEqual(t, "trace", list(listTraceFacts(f.message)),
+		"Sent: 2026-11-22 08:00:00 UTC; Seen: 2026-11-22 08:01:40 UTC; "+
+			"From: canary@posteo.test; To: canary-<secret>@d0.test; Message-ID: <mq1@posteo.test>; "+
+			"Message-ID after the relay: <new>; Queued as: 4Xk2Lm; Queue ID at Acme: uk-41; Address of eu: 192.0.2.1; "+
+			"Address of the server: 192.0.2.2; Route: relay; Mailbox: second")
+	wantEqual(t, "facts of a message that was only sent", len(listTraceFacts(api.Message{})), 1)
+	wantPrinted(t, "authentication", listAuthResults(probes.AuthResults{SPF: "neutral", DKIM: "fail", DMARC: "pass"}),
+		"[{none SPF neutral} {down DKIM fail} {up DMARC pass}]")
+}
+
+func TestTheWaterfallOfAFailureMarksWhereItEnded(t *testing.T) {
+	for _, c := range []struct {
+		fate    api.Fate
+		outcome probes.Outcome
+		stage   probes.Stage
+		last    string
+	}{
+		{api.FateLost, probes.Lost, probes.StageTransit, " [not seen since then 4m57s true]"},
+		{api.FateAwaited, probes.InFlight, probes.StageTransit, " [not seen since then 4m57s true]"},
+		{api.FateFailed, probes.Bounced, probes.StageTransit, " [until the bounce came 57s true]"},
+		{api.FateFailed, probes.Failed, probes.StageAuth, " [login 57s true]"},
+		{api.FateUnknown, probes.Unknown, probes.StageRetrieve, ""},
+	} {
+		m := api.Message{Canary: api.Canary{Fate: c.fate}, Details: probes.Canary{
+			Outcome: c.outcome, Stage: c.stage, Sent: atMinute(0), Resolved: atMinute(1),
+			Timings: []probes.Timing{
+				{Stage: probes.StageConnect, Duration: time.Second},
+				{Stage: probes.StageTLS, Duration: 2 * time.Second},
+			},
+		}}
+		got := each(drawWaterfall(m, atMinute(5)), func(l leg) any { return []any{l.Name, l.Took, l.IsMarked} })
+		wantPrinted(t, "legs", got, "[[connection 1s false] [TLS 2s false]"+c.last+"]")
+	}
+}
+
+func TestTheLegsAddUpAlthoughReceivedFieldsAreRounded(t *testing.T) {
+	f, _ := withMessage(func(m *api.Message) {
+		m.Owners[2] = providers[3]
+		m.Details.Hops[2].At = m.Sent.Add(time.Second)
+		m.Details.Hops[4].At = m.Sent.Add(101 * time.Second)
+	})
+	wantPrinted(t, "legs", each(drawWaterfall(f.message, f.status.Now), func(l leg) any { return []any{l.Name, l.Took} }),
+		"[[eu submits it 1s] [Posteo → Acme 2s] [within Acme 0s] [Acme → store 1m37s] [store → mailbox 0s]]")
 }

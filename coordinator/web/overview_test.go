@@ -136,3 +136,54 @@ func TestADomainsPageLinksToItsOwnDocuments(t *testing.T) {
 		"canaries/delivery/acme/3?domain=d5.test", "support/delivery/acme/3?domain=d5.test")
 	wantPage(t, countedOutage(), "/?domain=d0.test", "Report of all domains", "Test messages of all domains as CSV")
 }
+
+func TestTheOverviewHasOnlyTheOutagesOfItsTime(t *testing.T) {
+	f := domainOutage(2)
+	ticket := closedOutage(10, 20, "d0.test-inbound")
+	ticket.Subject, ticket.Level = "regional/acme", api.LevelRegional
+	f.status.Incidents = append(f.status.Incidents, ticket,
+		closedOutage(-6, 30, "d0.test-outbound"), closedOutage(-90, -70, "d0.test-inbound"))
+
+	view := viewedTime{At: atMinute(0), Now: f.status.Now}
+	p := (&server{source: f}).describeOverview(frame{}, f.status, f.status.Domains(), view, false)
+	wantPrinted(t, "events", each(p.Events, func(e event) any { return e.Link }), "[incidents/delivery/acme/-6]")
+	wantPrinted(t, "looks and alerts of the lanes",
+		each(p.Above[0].Lanes, func(l directionLane) any { return []any{l.look, l.Lane.Alerts} }),
+		"[[{down now stuck for 1 of 2} []] [{up now working} [50]] [{up now working} []]]")
+}
+
+func TestADomainIsListedApartWhileItsMailIsAwaited(t *testing.T) {
+	for name, c := range map[string]struct {
+		closed  time.Time
+		missing int
+		want    string
+	}{
+		"all has arrived":      {time.Time{}, 0, "[2 up]"},
+		"the incident is open": {time.Time{}, 9, "[1 slow 1 up]"},
+		"it has just closed":   {atMinute(110), 9, "[1 slow 1 up]"},
+		"it closed weeks ago":  {atMinute(-20 * 1440), 9, "[2 up]"},
+	} {
+		st := domainOutage(2).status
+		st.Services[5].State, st.Services[5].Suspects = api.Recovering, nil
+		in := &st.Incidents[0]
+		in.State, in.Closed = api.IncidentRecovering, c.closed
+		if !c.closed.IsZero() {
+			in.State = api.IncidentClosed
+		}
+		in.Mail = api.Mail{Sent: 9, Missing: c.missing}
+		in.MailByService = map[string]api.Mail{"d1.test-inbound": in.Mail}
+
+		describe := func(l domainList) any { return fmt.Sprint(len(l.Names), " ", l.Tone) }
+		wantPrinted(t, "sizes and tones if "+name, each(listDomains(st, st.Domains(), viewedTime{}), describe), c.want)
+	}
+}
+
+func TestADomainsUptimeIsThatOfItsWorstDirection(t *testing.T) {
+	uptime, monitored := lowestUptime([][]api.Day{
+		{{Watched: 24 * time.Hour}},
+		{{Watched: 12 * time.Hour, Down: time.Hour}, {Watched: 8 * time.Hour, Down: time.Hour, Unknown: 4 * time.Hour}},
+		{{Watched: 24 * time.Hour, Down: time.Hour}},
+		{{Unknown: 24 * time.Hour}},
+	}, 24*time.Hour)
+	wantEqual(t, "uptime", uptime+" of "+monitored, "90 % of 20 hours; 4 h not monitored")
+}

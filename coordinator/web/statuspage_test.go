@@ -211,3 +211,56 @@ func TestAComponentIsUnderMaintenanceIfAllItsFailingMailIs(t *testing.T) {
 		wantTexts(t, "components.json with "+name, body, []string{`"page":{`, `"status":"` + c.want}, "incidents")
 	}
 }
+
+// viewOf returns a public view with a row for each of the services.
+func viewOf(services ...api.Service) publicView {
+	v := publicView{frame: frame{Now: atMinute(50)}}
+	for _, s := range services {
+		v.Table.Rows = append(v.Table.Rows, row{look: look{Tone: toneOf(s)}, services: []api.Service{s}})
+	}
+	return v
+}
+
+func TestStatuspageRanksAnIncidentByItsComponents(t *testing.T) {
+	for want, s := range map[string]api.Service{
+		"major_outage critical investigating":      {State: api.Down},
+		"partial_outage major investigating":       {State: api.Down, Extent: "some"},
+		"degraded_performance minor investigating": {State: api.Degraded},
+		"operational minor monitoring":             {State: api.Recovering},
+	} {
+		v := viewOf(s)
+		updates := []publicUpdate{
+			{At: atMinute(30), what: api.EventReopened}, {At: atMinute(20), what: api.EventRecovering}, {At: atMinute(10)},
+		}
+		v.Incidents = []publicIncident{
+			{Lasts: s.IsFailing(), services: []string{s.Name}, Updates: updates},
+			{Closed: atMinute(40), Updates: updates},
+		}
+
+		all := newStatuspageSummary(v).Incidents
+		in := all[0]
+		wantEqual(t, "unresolved incidents", len(all), 1)
+		wantEqual(t, "component, impact and status", in.Components[0].Status+" "+in.Impact+" "+in.Status, want)
+		wantEqual(t, "created and updated", api.Range{From: in.Created, To: in.Updated}, between(10, 30))
+		wantPrinted(t, "updates", each(in.Updates, func(u spUpdate) any { return u.Status }),
+			"[investigating monitoring investigating]")
+		wantEqual(t, "two updates share their ID", in.Updates[0].ID == in.Updates[1].ID, false)
+	}
+}
+
+func TestStatuspageHasAMaintenanceFromItsStartUntilItsEnd(t *testing.T) {
+	v := viewOf(api.Service{Name: "in", State: api.Suspected}, api.Service{Name: "out", State: api.Up})
+	v.interrupted = []string{"in"}
+	v.Maintenance = []publicMaintenance{{From: atMinute(50), Until: atMinute(70), services: []string{"in"}}}
+
+	s := newStatuspageSummary(v)
+	m := s.Maintenances[0]
+	wantPrinted(t, "status, impact and components", []any{m.Status, m.Impact, len(m.Components)}, "[in_progress none 1]")
+	wantEqual(t, "its time", api.Range{From: m.From, To: m.Until}, between(50, 70))
+	wantPrinted(t, "components", each(s.Components, func(c spComponent) any { return []any{c.Position, c.Status} }),
+		"[[1 under_maintenance] [2 operational]]")
+	wantEqual(t, "they share their ID", s.Components[0].ID == s.Components[1].ID, false)
+
+	v.Now = atMinute(70)
+	wantEqual(t, "the first at its end", newStatuspageSummary(v).Components[0].Status, "degraded_performance")
+}
