@@ -83,3 +83,60 @@ func TestTheHostsZoneIsFound(t *testing.T) {
 		}
 	}
 }
+
+func TestDomainAddFindsTheAccountWithTheSameServers(t *testing.T) {
+	f, err := config.Parse("mailquorum.yaml", []byte(`
+accounts:
+  hosted: {username: canary@hosted.test, provider: fastmail}
+  own: {username: canary@own.test, smtp: "smtp.own.test:587", imap: imap.own.test}
+domains:
+  hosted.test: {account: hosted}
+  own.test: {account: own}
+`))
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	w := accountWizard{former: &setup.Draft{File: f}}
+	for servers, want := range map[[2]string]*config.Account{
+		{"SMTP.own.test", ""}:                  f.Accounts["own"],
+		{"smtp.own.test:587", "imap.own.test"}: f.Accounts["own"],
+		{"smtp.own.test:465", ""}:              nil,
+		{"smtp.own.test", "imap.other.test"}:   nil,
+		{"smtp.other.test", "imap.own.test"}:   nil,
+		{f.Accounts["hosted"].SMTP, ""}:        nil,
+	} {
+		w.flags.smtp, w.flags.imap = servers[0], servers[1]
+		if got := w.findSameServers(); got != want {
+			t.Errorf("the account of %q is %+v, want %+v", servers, got, want)
+		}
+	}
+
+	for server, want := range map[string]config.TLSMode{
+		"smtp.own.test:587": config.StartTLS, "imap.own.test:993": config.Implicit, "smtp.own.test:465": "",
+	} {
+		if got := w.findExistingTLSMode(server); got != want {
+			t.Errorf("the TLS mode of %s is %q, want %q", server, got, want)
+		}
+	}
+}
+
+func TestInitRefusesALoginThatCouldNotBeUsed(t *testing.T) {
+	cmd := &Console{Command: &cobra.Command{}}
+	cmd.SetIn(strings.NewReader(""))
+	for _, c := range []struct{ user, password, want string }{
+		{"", "12345678", "--login-user: an answer is needed"},
+		{"a:b", "12345678", "without a colon"},
+		{"a\nb", "12345678", "without a colon"},
+		{strings.Repeat("a", 65), "12345678", "at most 64 characters"},
+		{strings.Repeat("a", 64), "1234567", "8 to 72 characters"},
+		{"ann", strings.Repeat("x", 73), "8 to 72 characters"},
+		{"ann", "12345678", "--login-cert: an answer is needed"},
+	} {
+		t.Setenv("PASSWORD", c.password)
+		_, err := loginFlags{user: c.user, password: "env:PASSWORD", host: "status.test"}.ask(cmd, "")
+		if err == nil || !strings.Contains(err.Error(), c.want) {
+			t.Errorf("%q with the password %q: got the error %v, want %q", c.user, c.password, err, c.want)
+		}
+	}
+}
