@@ -1,0 +1,77 @@
+package main
+
+// quickBugs are small mistakes that make test once missed. A quick test must catch each.
+var quickBugs = []bug{
+	{
+		name:     "reminders: the acknowledgement of an earlier alert ends those of a new one",
+		file:     "internal/api/acknowledgement.go",
+		old:      `e.At.After(raised.Add(-clockError))`,
+		new:      `true`,
+		packages: "./coordinator -short",
+		run:      "^TestAnAcknowledgementEndsTheRemindersUntilTheNextAlert$",
+	},
+	{
+		name:     "reminders: two domains get the longer of their intervals",
+		file:     "coordinator/reminders.go",
+		old:      `min(repeat, nf.Repeat[service])`,
+		new:      `max(repeat, nf.Repeat[service])`,
+		packages: "./coordinator -short",
+		run:      "^TestARoomIsRemindedAtTheShortestIntervalOfItsFailingMail$",
+	},
+	{
+		name:     "reminders: one that the room has refused counts as sent",
+		file:     "coordinator/notify/reminder.go",
+		old:      `err == nil || !err.Rejected`,
+		new:      `true`,
+		packages: "./coordinator/notify -short",
+		run:      "^TestAMessageToARoomIsRepeatedOnlyIfItWasCertainlyRefused$",
+	},
+	{
+		name:     "figures: follow-ups count in the median and the 95th percentile",
+		file:     "coordinator/records/traffic/traffic.go",
+		old:      ` && !c.Confirm`,
+		new:      ``,
+		packages: "./coordinator/records/traffic -short",
+		run:      "^TestDeliveryTimesAreThoseOfScheduledMessages$",
+	},
+	{
+		name:     "figures: the uptime of 30 days is that of one day",
+		file:     "coordinator/records/traffic.go",
+		old:      `downtime.Clip(spans, monthAgo, now)`,
+		new:      `downtime.Clip(spans, day.From, now)`,
+		packages: "./coordinator/records -short",
+		run:      "^TestTheFiguresAreOfOneDayAndOfThirty$",
+	},
+	{
+		name:     "figures: the page of yesterday shows the cached test messages of today",
+		file:     "coordinator/traffic.go",
+		old:      `fmt.Sprint(key, length, until.Unix())`,
+		new:      `fmt.Sprint(key, length)`,
+		packages: "./coordinator -short",
+		run:      "^TestEachPageHasAReadingOfItsOwn$",
+	},
+	{
+		name:     "figures: a domain's page lists the incidents of other domains",
+		file:     "coordinator/web/domain.go",
+		old:      `slices.ContainsFunc(in.Services, a.has)`,
+		new:      `true`,
+		packages: "./coordinator/web -short",
+		run:      "^TestADomainsPageHasOnlyItsOwnIncidentsOfThatTime$",
+	},
+	{
+		name:     "figures: the metric of the 95th percentile is the median",
+		file:     "coordinator/metrics.go",
+		old:      `f.Day.P95.Seconds()`,
+		new:      `f.Day.Median.Seconds()`,
+		packages: "./coordinator -short",
+		run:      "^TestEachKnownFigureHasItsGauge$",
+	},
+	{
+		name:     "domain remove: a secret that others use is said to be no longer needed",
+		file:     "cmd/domain.go",
+		old:      `r.After.AccountNames(), usesIt)`,
+		new:      `r.After.AccountNames(), usesIt) && false`,
+		packages: "./cmd -short",
+		run:      "^TestScript$/^domain-remove$",
+	},
+}
