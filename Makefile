@@ -30,11 +30,15 @@ package: go-version ## build deb, rpm, apk and an OCI image for amd64 and arm64 
 demo: build ## show a region's fault that sends no alert, and an outage of the gateway that sends one (30 s)
 	$(GO) run ./demo -once
 
+# make test leaves these to the gate, which empties the list. Quicker tests cover the same rules.
+SLOW_STORIES = synaq-2019|ragged-for-hours|slow-then-down
+SLOW = ^(TestTruthTable|TestAllRowsOfAReportHaveTheMonthOfTheFilesZone|TestTargets)$$|^TestStories$$/^($(SLOW_STORIES))$$
+
 # Some tests wait, so more packages run than there are cores.
 # make lint runs vet, and make race-all draws more cases of each property.
 SHORT = GOGC=400 RAPID_CHECKS=30 $(GO) test -short -vet=off -p 4 -timeout 20m
 test: go-version ## run all unit tests; needs only Go
-	$(SHORT) $(if $(WITHOUT),$(filter-out $(WITHOUT:./%=mailquorum/%),$(shell $(GO) list ./...)),./...)
+	$(SHORT) -skip '$(SLOW)' $(if $(WITHOUT),$(filter-out $(WITHOUT:./%=mailquorum/%),$(shell $(GO) list ./...)),./...)
 
 # The gate runs these here instead of in make test, which leaves out their longest tests.
 STORIES = ./tests/scenario ./tests/sim

@@ -52,7 +52,7 @@ type row struct {
 	lasts time.Duration // 0: outageLength if it alerts, else ticketLength
 	fault func(b *bubble)
 
-	isShort   bool // make test plays it too
+	isShort   bool // the gate plays it too
 	isPartial bool // it hits some mail by chance, so there may be further tickets
 
 	// suppressed is how long the regions may take to leave an address that the relay suppresses. That time may be recorded too.
