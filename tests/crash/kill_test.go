@@ -4,14 +4,17 @@ package crash
 
 import (
 	"cmp"
+	"encoding/json"
 	"errors"
 	"flag"
 	"fmt"
 	"math/rand/v2"
+	"net/http"
 	"strings"
 	"testing"
 	"time"
 
+	"mailquorum/internal/api"
 	"mailquorum/tests/fake/mailsim"
 )
 
@@ -34,6 +37,10 @@ func TestKill(t *testing.T) {
 	seed := cmp.Or(*seedFlag, rand.Uint64N(1e6)+1)
 	t.Logf("again: make crash KILLS=%d SEED=%d", *kills, seed)
 	f := startFleet(t)
+	if !within(patience, f.isMailWorking) { // mail that has never worked raises no alert
+		t.Fatalf("no mail has arrived in %v", patience)
+	}
+
 	stop, outages := make(chan struct{}), make(chan int)
 	go func() { outages <- f.weather(t, rand.New(rand.NewPCG(seed, 1)), stop) }()
 	k := killer{f: f, rng: rand.New(rand.NewPCG(seed, 2))}
@@ -46,6 +53,19 @@ func TestKill(t *testing.T) {
 		return
 	}
 	f.settled(t, time.Now())
+}
+
+// isMailWorking asks the last node, which is a coordinator.
+func (f *fleet) isMailWorking() bool {
+	answer, err := http.Get("http://" + host(len(f.nodes)) + ":9310/api/v1/status")
+	if err != nil {
+		return false
+	}
+	defer answer.Body.Close()
+
+	var status api.Status
+	err = json.NewDecoder(answer.Body).Decode(&status)
+	return err == nil && len(status.Services) > 0 && status.Services[0].State == api.Up
 }
 
 // killer chooses which node to kill, and when.
