@@ -141,6 +141,23 @@ func (nf *notifier) findSilences(now time.Time, services []string) (found []word
 
 // resolveSilence announces the end of a silence or maintenance. e has announced its start.
 func (nf *notifier) resolveSilence(now time.Time, e notify.Event, r store.Remark) {
+	e.At = now
+	nf.resolveAnnouncement(now, nf.describeEndOfSilence(now, e, r))
+}
+
+// amendEndOfSilence words the end of a silence anew as it is being sent. That can be minutes after the end, and mail
+// may have failed or recovered meanwhile.
+func (nf *notifier) amendEndOfSilence(e notify.Event) notify.Event {
+	for _, r := range nf.listSilences() {
+		if nf.silenceAlert(r) == e.Alert {
+			return nf.describeEndOfSilence(time.Now(), e, r)
+		}
+	}
+	return e
+}
+
+// describeEndOfSilence gives e a text that says who has ended a silence, and which of its mail is in trouble now.
+func (nf *notifier) describeEndOfSilence(now time.Time, e notify.Event, r store.Remark) notify.Event {
 	facts := nf.silenceFacts(now, r)
 	for _, end := range nf.Store.ListRemarks() {
 		if end.Kind == api.End && end.Of == r.ID && end.Made.Equal(r.Until) {
@@ -168,8 +185,7 @@ func (nf *notifier) resolveSilence(now time.Time, e notify.Event, r store.Remark
 		}
 	}
 
-	e.At = now
 	e.IsBadNews = facts.Failing != nil || facts.Degraded != nil || facts.Untested != nil
 	e.SetText(facts.Ended())
-	nf.resolveAnnouncement(now, e)
+	return e
 }

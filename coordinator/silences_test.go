@@ -36,3 +36,18 @@ func TestAResolveSaysUntilWhenAlertsStayOff(t *testing.T) {
 		wantLacks(s, "the resolve", resolve, "until 00:20", "until 00:40", "until 00:50")
 	})
 }
+
+// The end of a short window is sent late, so that it does not overtake the announcement.
+func TestTheEndOfAWindowIsTrueWhenItIsSent(t *testing.T) {
+	playTeams(t, []terms.Window{window(3, 4, "in")}, func(s *stage, in, _, _ *team) {
+		s.run(3, vote.Refused, works)
+		s.c.notifier.repeatTriggers(s.Context())
+		s.run(1, vote.Refused, works)
+		s.c.notifier.repeatTriggers(s.Context())
+		s.run(1, works, works)
+
+		end := in.newest(notify.Silence, store.Resolve)
+		wantContains(s, "the end of the window", end, "are on again")
+		wantLacks(s, "the end of the window", end, "still failing")
+	})
+}
