@@ -276,7 +276,7 @@ func findSilence(w io.Writer, status api.Status, names []string) (id string, err
 	var meant []string
 	for _, name := range names {
 		found := findServices(status, name)
-		if found == nil && len(names) == 1 {
+		if found == nil && len(names) == 1 && !strings.Contains(name, ".") { // no ID has a dot
 			return name, nil
 		}
 		if found == nil {
@@ -297,7 +297,9 @@ func findSilence(w io.Writer, status api.Status, names []string) (id string, err
 	}
 
 	name := names[0]
-	if len(names) > 1 {
+	if slices.Contains(names, "all") {
+		name = "the monitor"
+	} else if len(names) > 1 {
 		name = "the mail of " + wording.And(names)
 	}
 

@@ -45,6 +45,8 @@ func TestWhichSilenceResumeEnds(t *testing.T) {
 		{"a.test", silences{silence(time.Hour, "a-in")}, "", "has begun yet"},
 		{"a.test", silences{silence(0, "a-in"), silence(0, "a-own")}, "", "has several"},
 		{"a.test", silences{silence(0, "a-in b-in")}, "", "covers other mail too"},
+		{"all", nil, "", "the monitor has no silence"},
+		{"c.test", nil, "", `no domain, service or provider "c.test"`},
 		{"a.test c.test", silences{silence(0, "a-in")}, "", `no domain, service or provider "c.test"`},
 	} {
 		status := api.Status{Now: now, Services: services, Silences: c.silences}

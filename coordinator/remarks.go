@@ -269,7 +269,7 @@ func (rs *remarks) encodeRemark(r api.Remark) ([]byte, error) {
 
 func errNoService(name string) error {
 	return fmt.Errorf("there is no domain, service or provider %q: `mailquorum status` lists the domains, "+
-		"and a provider has the name that alerts give it", name)
+		"and their gateways and mailbox providers have the names that alerts give them", name)
 }
 
 // checkTarget checks the services, incident or silence that a remark refers to. Remarks from other
