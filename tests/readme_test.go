@@ -93,7 +93,7 @@ func TestTheReadmeHasTheSimulatorsFigures(t *testing.T) {
 
 	healthy := strings.Split(strings.Trim(f.healthyRow(), "| \n"), " | ")
 	alerts, _, _ := strings.Cut(healthy[1], ",")
-	summary := fmt.Sprintf("Held mail gave %s, and %s gave %s. "+
+	summary := fmt.Sprintf("Stuck mail gave %s, and %s gave %s. "+
 		"Of %s public incidents, we estimate that it would have sent an alert for %s, and a ticket for %s.",
 		f.outcome("all held"), healthy[0], alerts, all[1], all[2], all[3])
 
