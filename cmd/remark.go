@@ -276,7 +276,11 @@ func findSilence(w io.Writer, status api.Status, names []string) (id string, err
 	var meant []string
 	for _, name := range names {
 		found := findServices(status, name)
-		if found == nil && len(names) == 1 && !strings.Contains(name, ".") { // no ID has a dot
+
+		// Our own IDs have no dot, but one that was signed with a stolen key may.
+		isListed := slices.ContainsFunc(status.Silences, func(r api.Remark) bool { return r.ID == name })
+		mayBeID := isListed || !strings.Contains(name, ".")
+		if found == nil && len(names) == 1 && mayBeID {
 			return name, nil
 		}
 		if found == nil {

@@ -40,6 +40,7 @@ func TestWhichSilenceResumeEnds(t *testing.T) {
 		{"a.test b.test", silences{silence(0, "a-in a-own b-in")}, "a-in a-own b-in", ""},
 		{"all", silences{silence(0, "b-in")}, "b-in", ""},
 		{"a.test", silences{silence(time.Hour, "a-in"), silence(0, "a-own")}, "a-own", ""},
+		{"forged.id", silences{silence(0, "forged.id")}, "forged.id", ""},
 		{"some-id", nil, "some-id", ""},
 		{"a.test", silences{silence(0, "b-in")}, "", "a.test has no silence"},
 		{"a.test", silences{silence(time.Hour, "a-in")}, "", "has begun yet"},
