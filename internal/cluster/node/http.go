@@ -22,10 +22,11 @@ import (
 )
 
 // StartHTTP serves h on l until stop is called. It limits slow clients and the number of connections. Other web sites
-// can neither frame nor fetch its answers, unless h replaces the two headers that forbid it.
+// can neither frame nor fetch its answers, unless h replaces the two headers that forbid it. stop closes l, and gives
+// those who have connected a second to get their answers.
 func StartHTTP(l net.Listener, h http.Handler, log *slog.Logger) (stop func()) {
 	log.Info("serving HTTP", "address", "http://"+l.Addr().String())
-	return startHTTP(keepFromOtherSites(h), log, func(srv *http.Server) error { return srv.Serve(l) })
+	return startHTTP(l, keepFromOtherSites(h), log, func(srv *http.Server) error { return srv.Serve(l) })
 }
 
 // keepFromOtherSites has browsers refuse h's answers to another site's frames, scripts and images. Whether a URL gives
@@ -38,7 +39,7 @@ func keepFromOtherSites(h http.Handler) http.Handler {
 	})
 }
 
-func startHTTP(h http.Handler, log *slog.Logger, serve func(*http.Server) error) (stop func()) {
+func startHTTP(l net.Listener, h http.Handler, log *slog.Logger, serve func(*http.Server) error) (stop func()) {
 	conns := &connections{limit: maxConnections()}
 	srv := &http.Server{
 		Handler:           h,
@@ -55,21 +56,24 @@ func startHTTP(h http.Handler, log *slog.Logger, serve func(*http.Server) error)
 	// The pages gain nothing from HTTP/2, and strangers reach its code before any login (GO-2026-6617).
 	srv.Protocols.SetHTTP1(true)
 
+	var isStopping atomic.Bool
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		if err := serve(srv); !errors.Is(err, http.ErrServerClosed) {
+		if err := serve(srv); !isStopping.Load() {
 			log.Error("the HTTP server has stopped", "err", err)
 		}
 	}()
 
+	// Server.Shutdown would hang up on a client that has connected, but whose request has not been read yet.
 	return func() {
-		ctx, cancel := context.WithTimeout(context.Background(), time.Second)
-		defer cancel()
-		if srv.Shutdown(ctx) != nil {
-			srv.Close()
-		}
+		isStopping.Store(true)
+		srv.SetKeepAlivesEnabled(false)
+		l.Close()
 		<-done
+
+		conns.awaitNone(time.Second)
+		srv.Close()
 	}
 }
 
@@ -252,4 +256,17 @@ func (c *connections) makeRoom() bool {
 		c.open = slices.Delete(c.open, i, i+1)
 	}
 	return i >= 0
+}
+
+// awaitNone blocks until all connections have ended, but no longer than timeout.
+func (c *connections) awaitNone(timeout time.Duration) {
+	for began := time.Now(); c.count() > 0 && time.Since(began) < timeout; {
+		time.Sleep(10 * time.Millisecond)
+	}
+}
+
+func (c *connections) count() int {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return len(c.open)
 }

@@ -180,3 +180,41 @@ func TestNoMoreRequestsWaitThanThereAreConnections(t *testing.T) {
 		}
 	})
 }
+
+// A reload stops the server, and must not cut off a reader of the public view who has only just connected.
+func TestAStoppingServerAnswersWhoeverHasConnected(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		network := memnet.NewNetwork()
+		l, err := network.Listen("monitor.test:80")
+		if err != nil {
+			t.Fatal(err)
+		}
+		var log strings.Builder
+		stop := StartHTTP(l, http.NotFoundHandler(), slog.New(slog.NewTextHandler(&log, nil)))
+
+		connect := func() net.Conn {
+			conn, err := network.Dial("reader.test")(t.Context(), "tcp", "monitor.test:80")
+			if err != nil {
+				t.Fatal(err)
+			}
+			t.Cleanup(func() { conn.Close() })
+			return conn
+		}
+		reader, silent := connect(), connect()
+		time.Sleep(100 * time.Millisecond)
+
+		began := time.Now()
+		time.AfterFunc(100*time.Millisecond, func() { fmt.Fprint(reader, "GET / HTTP/1.1\r\nHost: test\r\n\r\n") })
+		stop()
+
+		if answer, err := io.ReadAll(reader); !strings.HasPrefix(string(answer), "HTTP/1.1 404") {
+			t.Errorf("the reader got %q (%v), want an answer", answer, err)
+		}
+		if _, err := silent.Read(make([]byte, 1)); err == nil || time.Since(began) > 2*time.Second {
+			t.Errorf("a silent connection ends with %v after %v, want it closed after a second", err, time.Since(began))
+		}
+		if strings.Contains(log.String(), "ERROR") {
+			t.Errorf("an ordinary stop logs an error: %s", &log)
+		}
+	})
+}

@@ -52,7 +52,7 @@ func (f LoginFile) StartHTTP(
 		*r.Context().Value(verifiedKey{}).(*bool) = true
 	})
 
-	return startHTTP(markVerified, log, func(srv *http.Server) error {
+	return startHTTP(l, markVerified, log, func(srv *http.Server) error {
 		// The toolkit wraps the handler in its check of the password, and the guard must come before that.
 		// The server calls BaseContext once in between, before it accepts a connection.
 		srv.BaseContext = func(net.Listener) context.Context {
