@@ -7,6 +7,8 @@ import (
 	"testing"
 	"time"
 
+	"mailquorum/internal/instant"
+	"mailquorum/probes"
 	"mailquorum/tests/fake/mailsim"
 )
 
@@ -41,12 +43,31 @@ func TestASecondDomainWakesSomebodyAfterHalfAnHour(t *testing.T) {
 				}
 				age := alerts[1].Opened.Sub(began).Round(time.Second)
 				b.Logf("after %v: %s", age, alerts[1].Summary)
-				if age < 29*time.Minute || age > 37*time.Minute || !strings.Contains(alerts[1].Summary, Domain) {
+
+				// The gateway's stop begins with the first failure of either domain after the last arrival.
+				isEarly := alerts[1].Opened.Sub(b.lastWorked(Inbound, began)) < 30*time.Minute
+				if isEarly || age > 37*time.Minute || !strings.Contains(alerts[1].Summary, Domain) {
 					b.Errorf("want an alert about %s after half an hour", Domain)
 				}
 			})
 		})
 	}
+}
+
+// lastWorked returns when the newest delivered canary of a service was sent, which must have been in the five minutes
+// before a fault.
+func (b *bubble) lastWorked(service string, fault time.Time) (sent time.Time) {
+	for _, h := range b.Hosts {
+		b.must(h.Parts().Journal.All(fault.Add(-5*time.Minute), fault, func(c probes.Canary) {
+			if c.Service == service && c.Outcome == probes.Delivered {
+				sent = instant.Max(sent, c.Sent)
+			}
+		}))
+	}
+	if sent.IsZero() {
+		b.Fatalf("no mail of %s has arrived shortly before the fault", service)
+	}
+	return sent
 }
 
 // untidyDays lists what else can happen before a fault, or during it.
