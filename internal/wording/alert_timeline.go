@@ -109,14 +109,17 @@ func (t DeliveryTrouble) changesSince(before mailFaults) string {
 		}
 	}
 
-	var left, removed, elsewhere MailFlows
+	var left, unproven, removed, elsewhere MailFlows
 	for _, old := range before {
 		switch {
 		case slices.Contains(t.Removed, old.MailFlow):
 			removed = append(removed, old.MailFlow)
 		case slices.Contains(t.Moved, old.MailFlow):
 			elsewhere = append(elsewhere, old.MailFlow)
-		case !slices.Contains(mailFaults(t.Faults).flows(), old.MailFlow):
+		case slices.Contains(mailFaults(t.Faults).flows(), old.MailFlow):
+		case slices.Contains(t.Unproven, old.MailFlow):
+			unproven = append(unproven, old.MailFlow)
+		default:
 			left = append(left, old.MailFlow)
 		}
 	}
@@ -128,6 +131,7 @@ func (t DeliveryTrouble) changesSince(before mailFaults) string {
 		onlyIf(renamed != nil, renamed.headline()+"."),
 		strings.Replace(moved.confirmation(), "Confirmed", "Now confirmed for "+moved.flows().String(), 1),
 		onlyIf(left != nil, Capitalize(left.String())+" is no longer failing."),
+		mayFlowAgain(unproven),
 		noLongerMonitored(removed),
 		movedAway(elsewhere))
 }

@@ -58,6 +58,10 @@ type customerTale struct {
 	// joined is when a domain was last moved to the broken gateway. Its earlier arrivals interrupt the inference for the
 	// others, which is a limit in docs/design/turns.md.
 	joined time.Time
+
+	// left is when a domain was last taken from the broken gateway. Its failures go with it, so the state of the others
+	// can be unknown until further ones have had their turns. That is a limit of promise 4.
+	left time.Time
 }
 
 type customerTruth struct {
@@ -176,6 +180,9 @@ func (s *customerTale) add() {
 func (s *customerTale) remove() {
 	c := s.pick()
 	c.isRemoved = true
+	if c.isFailing() {
+		s.left = time.Now()
+	}
 	s.tell("remove", c.domain, c.gateway)
 	s.edit(c.accountLine(), "", c.domainLine(), "")
 }
@@ -187,6 +194,8 @@ func (s *customerTale) move() {
 	s.tell("move", c.domain, "to", c.gateway)
 	if c.gateway == s.broken {
 		s.joined = time.Now()
+	} else {
+		s.left = time.Now()
 	}
 	s.edit(before, c.domainLine())
 }
@@ -259,7 +268,8 @@ func (s *customerTale) checkView(c *customerTruth) {
 			want(!isDown, "no outage of "+row.Name)
 		case c.steadyFor() < noticedWithin, c.isFailing() && time.Since(s.joined) < noticedWithin:
 		case c.isFailing():
-			want(isDown || !hasHadTurn && row.Status != "operational", "an outage")
+			mayBeUnknown := !hasHadTurn || time.Since(s.left) < s.interval()
+			want(isDown || mayBeUnknown && row.Status != "operational", "an outage")
 			want(!strings.Contains(page, "Email works"), "no good news")
 			want(!isDown || strings.Contains(page, "Who is affected"), "an incident that lasts")
 		default:
