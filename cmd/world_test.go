@@ -126,16 +126,22 @@ func (w *world) snapshot() (all string) {
 
 // reserveAddress returns a host:port that no other process gets, because the test holds that port
 // on another loopback address.
+//
+// init picks one of the next 20 ports for a login, and nothing holds that one until the daemon starts. So the
+// reserved ports are further apart than that, and below those that the kernel hands out (from 32768 by default).
 func (w *world) reserveAddress() string {
 	if runtime.GOOS != "linux" {
 		w.Skip("only Linux has all of 127.0.0.0/8")
 	}
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		w.Fatal(err)
+	const first, end, step = 10000, 12000, 25 // tests/integration has the ports from 12000
+	for port := first; port < end; port += step {
+		if l, err := net.Listen("tcp", fmt.Sprintf("127.0.0.1:%d", port)); err == nil {
+			w.Cleanup(func() { l.Close() })
+			return fmt.Sprintf("127.15.0.1:%d", port)
+		}
 	}
-	w.Cleanup(func() { l.Close() })
-	return strings.Replace(l.Addr().String(), "127.0.0.1", "127.15.0.1", 1)
+	w.Fatalf("no port between %d and %d is free", first, end)
+	return ""
 }
 
 func (w *world) accountFlags(smtp, imap string) string {
