@@ -3,11 +3,17 @@
 // It exits 1 if a bug was not caught.
 //
 //	go run ./tests/planted [WORD]   only the bugs whose name contains the word
+//
+// With -mutants it draws mechanical bugs at random instead, such as a flipped comparison or a dropped condition, and
+// prints how many of them each package's own tests catch. Some of those change no result, so a miss is not an error.
+//
+//	go run ./tests/planted -mutants 50 [-seed 1] ./FOLDER...
 package main
 
 import (
 	"bytes"
 	"encoding/json"
+	"flag"
 	"fmt"
 	"os"
 	"os/exec"
@@ -17,10 +23,24 @@ import (
 )
 
 func main() {
-	word := ""
-	if len(os.Args) > 1 {
-		word = os.Args[1]
+	mutants := flag.Int("mutants", 0, "draw this many random bugs in each of the packages")
+	seed := flag.Uint64("seed", 1, "the seed of that draw")
+	flag.Parse()
+	if *mutants == 0 {
+		plantBugs(flag.Arg(0))
+		return
 	}
+
+	for _, dir := range flag.Args() {
+		if err := measure(dir, *mutants, *seed); err != nil {
+			fmt.Fprintln(os.Stderr, err)
+			os.Exit(1)
+		}
+	}
+}
+
+// plantBugs tries each listed bug whose name contains the word, and exits with 1 unless all are caught.
+func plantBugs(word string) {
 	tried, missed := 0, 0
 	for _, b := range bugs {
 		if !strings.Contains(b.name, word) {
@@ -60,36 +80,43 @@ func (b bug) findFailingTest() (by string, err error) {
 	if err != nil {
 		return "", err
 	}
-	dir, err := os.MkdirTemp("", "planted")
-	if err != nil {
-		return "", err
-	}
-	defer os.RemoveAll(dir)
-	file, err := filepath.Abs(b.file)
-	if err != nil {
-		return "", err
-	}
-	planted, overlay := filepath.Join(dir, "planted.go"), filepath.Join(dir, "overlay.json")
-	list, err := json.Marshal(map[string]map[string]string{"Replace": {file: planted}})
-	if err != nil {
-		return "", err
-	}
-	if err := os.WriteFile(planted, text, 0o600); err != nil {
-		return "", err
-	}
-	if err := os.WriteFile(overlay, list, 0o600); err != nil {
-		return "", err
-	}
-	args := append([]string{"test", "-overlay", overlay, "-vet=off", "-failfast", "-timeout", "15m", "-run", b.run},
-		strings.Fields(b.packages)...)
-	out, err := exec.Command("go", args...).CombinedOutput()
+	args := append([]string{"-timeout", "15m", "-run", b.run}, strings.Fields(b.packages)...)
+	out, err := testWithSource(b.file, text, args...)
 	if err == nil {
 		return "", fmt.Errorf("go test -run '%s' %s passed", b.run, b.packages)
 	}
 	if _, failure, ok := strings.Cut("\n"+string(out), "\n--- FAIL: "); ok {
 		return shorten(failure), nil
 	}
-	return "", fmt.Errorf("no test failed, but go test did: %s", bytes.TrimSpace(out))
+	return "", fmt.Errorf("no test failed, but go test did: %w: %s", err, bytes.TrimSpace(out))
+}
+
+// testWithSource runs go test with these arguments as if the named file had that text, and returns its output.
+func testWithSource(name string, text []byte, args ...string) ([]byte, error) {
+	dir, err := os.MkdirTemp("", "planted")
+	if err != nil {
+		return nil, err
+	}
+	defer os.RemoveAll(dir)
+	file, err := filepath.Abs(name)
+	if err != nil {
+		return nil, err
+	}
+	planted, overlay := filepath.Join(dir, "planted.go"), filepath.Join(dir, "overlay.json")
+	list, err := json.Marshal(map[string]map[string]string{"Replace": {file: planted}})
+	if err != nil {
+		return nil, err
+	}
+	if err := os.WriteFile(planted, text, 0o600); err != nil {
+		return nil, err
+	}
+	if err := os.WriteFile(overlay, list, 0o600); err != nil {
+		return nil, err
+	}
+
+	cmd := exec.Command("go", append([]string{"test", "-overlay", overlay, "-vet=off", "-failfast"}, args...)...)
+	cmd.Env = append(os.Environ(), "RAPID_NOFAILFILE=true")
+	return cmd.CombinedOutput()
 }
 
 // shorten returns the start of a test's output, indented.
