@@ -19,7 +19,7 @@ import (
 	"mailquorum/probes"
 )
 
-// The stories of package scenario show each rule at work. The tests here show what holds for any observations.
+// The drawings in testdata show each rule at work. The tests here show what holds for any observations.
 
 const step = 10 * time.Second
 
