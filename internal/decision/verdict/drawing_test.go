@@ -10,7 +10,7 @@ package verdict
 //	full
 //
 // The mail is judged when its last minute is over, here at 5:00. A canary is overdue after 30 seconds, slow after a
-// minute, and missing after five. x{3} is short for xxx, and (x.){2} for x.x. These are the marks:
+// minute, and missing after five. "x{3}" is short for "xxx", and "(x.){2}" for "x.x.". These are the marks:
 //
 //	-  nothing is sent                          The monitor's own trouble:
 //	.  it arrives after a second                p  our password is refused
@@ -24,8 +24,9 @@ package verdict
 //	r  the sender's server refuses it           e  a proxy's error leaves its fate unknown
 //	c  that server takes no connection          i  it is greylisted, and ignored
 //	u  the mailbox is unreadable                P  the mailbox refuses our password
+//	U  it refuses a login with the right secret
 //
-// Several u or P in a row are one period, from the first to the last. It is over if another mark follows.
+// Several u, U or P in a row are one period, from the first to the last. It is over if another mark follows.
 //
 // A line shows plain inbound mail on the first route to the first mailbox of the first domain, unless it has labels
 // after its regions. The monitor has just the regions, domains, directions, routes and mailboxes that are drawn.
@@ -77,6 +78,7 @@ var observationsByMark = map[byte]observation.Observation{
 	'r': {Outcome: probes.Failed, Stage: probes.StageEnvelope, Reply: reply(451, "4.3.0")},
 	'c': {Outcome: probes.Failed, Stage: probes.StageConnect, Error: "timeout"},
 	'u': {Outcome: probes.Failed, Stage: probes.StageRetrieve, Error: "timeout", IsScan: true},
+	'U': {Outcome: probes.Failed, Stage: probes.StageRetrieve, RefusesLogin: true, IsScan: true},
 
 	'p': {Excuse: excuse.Account, Outcome: probes.AuthFailed, Stage: probes.StageAuth, Reply: reply(535, "5.7.8")},
 	'q': {Excuse: excuse.Account, Outcome: probes.AuthFailed, Stage: probes.StageAuth},
