@@ -44,8 +44,10 @@ var questions = map[string]func(judgement) string{
 	"bad-regions":   func(j judgement) string { return joinEach(j.Regional, "\n", formatBadRegion) },
 	"bad-routes":    func(j judgement) string { return joinEach(j.ByRoute, "\n", formatBadRoute) },
 	"bad-mailboxes": func(j judgement) string { return joinEach(j.Mailboxes, "\n", formatBadMailbox) },
-	"setup-trouble": func(j judgement) string { return joinParts(formatSpan(j.SetupTrouble), formatCause(j.SetupTrouble)) },
-	"suspects":      formatSuspects,
+	"setup-trouble": func(j judgement) string {
+		return joinParts(formatSpan(j.SetupTrouble), formatCause(j.SetupTrouble))
+	},
+	"suspects": formatSuspects,
 
 	// The content canaries.
 	"content-trouble": func(j judgement) string {
