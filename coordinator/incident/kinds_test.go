@@ -86,3 +86,19 @@ func TestARowIsEnoughForATicketWithItsOwnText(t *testing.T) {
 		t.Errorf("tickets of the new kind in the incident counters = %d, want 1", got)
 	}
 }
+
+func TestOnlyKnownKindsClaimSomethingAboutAProvider(t *testing.T) {
+	for kind, want := range map[api.SubjectKind]bool{
+		api.SubjectDelivery: true,
+		api.SubjectRegional: true,
+		api.SubjectBlind:    false,
+		"unknown":           false,
+	} {
+		if got := TraitsOf(kind).NamesProvider; got != want {
+			t.Errorf("the kind %q names the provider: %t, want %t", kind, got, want)
+		}
+	}
+	if IsKind("unknown") {
+		t.Error("an unknown kind is taken for a kind of incident")
+	}
+}

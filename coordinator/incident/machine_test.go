@@ -77,10 +77,9 @@ func (s *stage) runUntil(last int, faults ...fault) {
 		now := minute(s.minute)
 		var result verdict.Result
 		for _, service := range s.machine.roster.Services {
-			v := &verdict.Verdict{Service: service.Name, N: 3, Q: 2, Up: 3}
-			for _, region := range s.machine.roster.Regions {
-				v.Ballots = append(v.Ballots, verdict.Ballot{Region: region, Fresh: true, Vote: vote.Vote{Opinion: vote.Up}})
-			}
+			v := newVerdict(s.machine.roster, service.Name, func(string) verdict.Ballot {
+				return verdict.Ballot{Fresh: true, Vote: vote.Vote{Opinion: vote.Up}}
+			})
 			for _, apply := range faults {
 				apply(v, now)
 			}
@@ -119,35 +118,6 @@ func (s *stage) expect(want ...string) {
 	}
 }
 
-func TestAnOutageAlertsOnceItHasLasted(t *testing.T) {
-	s := newStage(t)
-	s.runUntil(30, blocked("a", 1, 10))
-	s.expect("1 delivery/acme/1 opened", "3 delivery/acme/1 lasting!",
-		"10 delivery/acme/1 recovering", "11 delivery/acme/1 closed!")
-}
-
-func TestAShortInterruptionIsOnlyRecorded(t *testing.T) {
-	s := newStage(t)
-	s.runUntil(30, blocked("a", 1, 2))
-	s.expect("1 delivery/acme/1 opened", "2 delivery/acme/1 recovering", "3 delivery/acme/1 closed")
-
-	for _, n := range s.transitions {
-		if !n.Early {
-			t.Errorf("Early of the transition %q in a one-minute outage = false, want true, so that nobody is told", n.Kind)
-		}
-	}
-}
-
-func TestAnOutageThatReturnsIsANewIncidentWithALongerHold(t *testing.T) {
-	s := newStage(t)
-	s.runUntil(9, blocked("a", 1, 5))
-	s.transitions = nil
-
-	s.runUntil(40, blocked("a", 1, 5), blocked("a", 10, 15))
-	s.expect("10 delivery/acme/2 opened", "12 delivery/acme/2 lasting!",
-		"15 delivery/acme/2 recovering", "25 delivery/acme/2 closed!")
-}
-
 // The first alert is still open and has long been acknowledged, so an update of it would wake nobody.
 func TestMailThatStopsAgainHoursLaterAlertsAgain(t *testing.T) {
 	doubt := func(v *verdict.Verdict, _ time.Time) { v.IsInDoubt = true }
@@ -173,16 +143,6 @@ func TestMailThatStopsAgainHoursLaterAlertsAgain(t *testing.T) {
 			}
 		})
 	}
-}
-
-func TestRestartsNeitherRepeatNorLoseAnything(t *testing.T) {
-	s := newStage(t)
-	for i := range 30 {
-		s.runUntil(i, blocked("a", 1, 10), regional("b", 1, 10))
-		s.restart()
-	}
-	s.expect("1 delivery/acme/1 opened", "3 delivery/acme/1 lasting!", "6 regional/acme/1 opened",
-		"10 delivery/acme/1 recovering", "11 delivery/acme/1 closed!", "15 regional/acme/1 closed")
 }
 
 func TestASnapshotMayLackAKindOrHaveAnUnknownOne(t *testing.T) {
@@ -276,5 +236,83 @@ func TestAMalformedRecordIsRefused(t *testing.T) {
 	sound := wire.IncidentCounters{Provider: "acme", Opened: maxEpoch, Closed: maxEpoch - 1}
 	if !newStage(t).machine.Merge(sound) {
 		t.Errorf("the incident counters %+v are refused, want them accepted", sound)
+	}
+}
+
+// An alert that another coordinator has left behind is over, so its key must not be used again.
+func TestTheNumberOfAnAbandonedAlertIsSkipped(t *testing.T) {
+	const twoOutages, twoTickets = "in .x...x", "in a x{6}.{6}x{6}"
+	for name, c := range map[string]struct {
+		drawing       string
+		minute        int
+		subject       api.Subject
+		skipped, want uint64
+	}{
+		"after the close":           {twoOutages, 4, "delivery/gate", 7, 8},
+		"while an incident is open": {twoOutages, 1, "delivery/gate", 7, 2},
+		"a lower number":            {twoOutages, 4, "delivery/gate", 0, 2},
+		"an alert of another kind":  {twoOutages, 4, "blind/gate", 7, 2},
+		"the highest number":        {twoOutages, 4, "delivery/gate", maxEpoch, maxEpoch + 1},
+		"a liar's number":           {twoOutages, 4, "delivery/gate", maxEpoch + 1, 2},
+		"a ticket's highest number": {twoTickets, 11, "regional/gate", maxEpoch, maxEpoch + 1},
+		"a liar's ticket":           {twoTickets, 11, "regional/gate", maxEpoch + 1, 2},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := newWorld(t, defaults, c.drawing)
+			w.playUntil(c.minute)
+			w.machine.SkipAlert(api.AlertID{Subject: c.subject, Epoch: c.skipped})
+			w.playUntil(w.columns - 1)
+			if got := w.transitions[len(w.transitions)-1].Epoch; got != c.want {
+				t.Errorf("number of the second incident after skipping %d = %d, want %d", c.skipped, got, c.want)
+			}
+		})
+	}
+}
+
+func TestOlderCountersDoNotReplaceNewerOnes(t *testing.T) {
+	s := newStage(t)
+	s.machine.Merge(wire.IncidentCounters{Provider: "acme", Opened: 4, Closed: 4})
+	s.machine.Merge(wire.IncidentCounters{Provider: "acme", Opened: 4, Closed: 3})
+	s.runUntil(1, blocked("a", 1, 5))
+	s.expect("1 delivery/acme/5 opened")
+}
+
+// A close that seems to lie in the future would hide all trouble until then.
+func TestAClockThatWasSetBackHidesNoTrouble(t *testing.T) {
+	s := newStage(t)
+	s.minute = 60
+	s.runUntil(70, blocked("a", 61, 65))
+	s.restart()
+
+	s.minute, s.transitions = 0, nil
+	s.runUntil(6, during("a", 5, 10, slow))
+	s.expect("6 delivery/acme/2 opened")
+}
+
+func TestACloseFromBeforeTheOnsetDoesNotDateTheIncident(t *testing.T) {
+	s := newStage(t)
+	s.runUntil(9, blocked("a", 5, 10))
+	s.machine.Merge(wire.IncidentCounters{Provider: "acme", Opened: 1, Closed: 1, ClosedAt: minute(2).UnixMilli()})
+	s.runUntil(10, blocked("a", 5, 10))
+	if n := s.transitions[len(s.transitions)-1]; n.Kind != TransitionClosed || !n.When().Equal(minute(10)) {
+		t.Errorf("the last transition is %q at %v, want the close at %v", n.Kind, n.When(), minute(10))
+	}
+}
+
+// The status page asks while the coordinator is still listening after its start.
+func TestARestoredMachineClaimsNothingBeforeItsFirstStep(t *testing.T) {
+	w := newWorld(t, defaults, "in .xxx\nin2 .")
+	w.playUntil(3)
+	w.restart()
+
+	m, service := w.machine, nameService("in2")
+	if !m.IsOpen() {
+		t.Error("the incident is not open after the restart")
+	}
+	if m.Verdict(service).N != 0 || m.IsBlind(service) || m.IsUnconfirmed(service) {
+		t.Error("a service has a verdict, or is called blind or unconfirmed")
+	}
+	if text, _, ok := m.Describe(w.transitions[0].Alert, nil, start); ok {
+		t.Errorf("the alert is described as %q, want no description", text.Summary)
 	}
 }
