@@ -316,3 +316,22 @@ func TestARestoredMachineClaimsNothingBeforeItsFirstStep(t *testing.T) {
 		t.Errorf("the alert is described as %q, want no description", text.Summary)
 	}
 }
+
+func TestACoordinatorWithAFastClockHidesNoTrouble(t *testing.T) {
+	s := newStage(t)
+	s.machine.Merge(wire.IncidentCounters{Provider: "acme", Opened: 1, Closed: 1, ClosedAt: minute(60).UnixMilli()})
+	s.runUntil(6, during("a", 5, 10, slow))
+	s.expect("6 delivery/acme/2 opened")
+}
+
+// Both services seem to recover at minute 5. Then a region's late report shows that b has not.
+func TestLateObservationsExtendAnOutage(t *testing.T) {
+	s := newStage(t)
+	s.runUntil(5, blocked("a", 1, 5), blocked("b", 1, 5))
+	s.runUntil(8, blocked("a", 1, 5), blocked("b", 1, 8))
+
+	want := []api.Suspicion{{Service: "a", From: minute(1), To: minute(5)}, {Service: "b", From: minute(1), To: minute(8)}}
+	if diff := cmp.Diff(want, s.machine.Current().Suspicions); diff != "" {
+		t.Errorf("outages of the incident (-want +got):\n%s", diff)
+	}
+}
