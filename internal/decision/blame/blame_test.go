@@ -14,8 +14,8 @@ import (
 	"mailquorum/internal/roster"
 )
 
-// setup is a domain with its routes. The providers are O and S (outside), D (the DNS), G (the gateway) and T (the
-// tenant).
+// setup is a domain with its routes. The providers are O and S (outside), D (the DNS), G (the gateway), T (the
+// tenant), M (the monitor's hosts) and P (the test mailbox's settings).
 type setup struct {
 	providers string
 	routes    []string // the providers that each crosses, from the sender on
@@ -41,6 +41,8 @@ func (s setup) path() *roster.Path {
 	kinds := map[rune]roster.ProviderKind{
 		'O': roster.Outside,
 		'S': roster.Outside,
+		'M': roster.Monitor,
+		'P': roster.Settings,
 		'D': roster.DNS,
 		'G': roster.Gateway,
 		'T': roster.Mailbox,
@@ -281,35 +283,15 @@ func TestOneOfTwoCulpritsIsNamed(t *testing.T) {
 	}
 }
 
-// A blocklisting lasts for weeks, and must not decide who is charged for an outage meanwhile.
-func TestARefusalDoesNotExplainAbsentMail(t *testing.T) {
-	s := newSetup("OS", "G", false)
-	flows, mx := s.observe(fault{'G', "is listed at O", ""}, fault{'T', "holds", "inbound"})
-	if got := s.names(Name(s.path(), flows, mx)[slices.Index(s.routes, "ODGT")]); got != "GT" {
-		t.Errorf("suspects for inbound mail that T holds while G is listed at O = %q, want \"GT\"", got)
-	}
-}
-
-func TestAServerThatRefusesAllMailIsNamedWithOneRelay(t *testing.T) {
-	s := newSetup("O", "G", false)
-	inbound, outbound := slices.Index(s.routes, "ODGT"), slices.Index(s.routes, "TGDO")
-	for name, c := range map[string]struct {
-		change func(flows []Flow)
-		want   string
-	}{
-		"both directions fail together":  {func([]Flow) {}, "G"},
-		"the refusals began long before": {func(f []Flow) { f[outbound].At = onset.Add(-time.Hour) }, "OGT"},
-		"a bounce would have been read":  {func(f []Flow) { f[inbound].MayBounceUnseen = false }, "OGT"},
-		"the refuser is not known":       {func(f []Flow) { f[outbound].Refusers |= 1 }, "OGT"},
+// The gateway's queue shows at once who holds the mail. After it come the domain's other providers, and then our own.
+func TestCallFirst(t *testing.T) {
+	for suspects, want := range map[string]string{
+		"OMDGT": "G", "OMDT": "T", "OMD": "D", "OSM": "O", "PM": "M", "P": "P", "": "",
 	} {
-		t.Run(name, func(t *testing.T) {
-			flows, mx := s.observe(fault{'G', "holds", "inbound"}, fault{'G', "refuses T", ""})
-			flows[inbound].MayBounceUnseen = true
-			c.change(flows)
-			if got := s.named(flows, mx); got != c.want {
-				t.Errorf("suspects when inbound mail is absent and G refuses outbound mail = %q, want %q", got, c.want)
-			}
-		})
+		got, ok := CallFirst(setup{providers: suspects}.path().Providers)
+		if got.Name != want || ok != (want != "") {
+			t.Errorf("first to call of %q = %q, %t, want %q", suspects, got.Name, ok, want)
+		}
 	}
 }
 

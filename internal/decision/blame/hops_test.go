@@ -40,6 +40,29 @@ func TestFindOwners(t *testing.T) {
 	}
 }
 
+// Unknown servers between the sender's and the receiver's are taken for the gateway's, which g marks.
+func TestWhichServersAreTakenForTheGateways(t *testing.T) {
+	path := allProviders.path()
+	path.Hosts = [][]string{{"o.test"}, nil, nil, {"d.test"}, {"g.test"}, {"t.test"}}
+
+	for name, c := range map[string]struct{ route, hosts, want string }{
+		"all between sender and receiver":    {"ODGT", "o.test x.test y.test t.test", "OggT"},
+		"the same for outbound mail":         {"TGDO", "t.test x.test o.test", "TgO"},
+		"the DNS runs no mail server":        {"ODGT", "o.test d.test t.test", "OgT"},
+		"none on a route without a gateway":  {"ODT", "o.test x.test t.test", "O-T"},
+		"none if the gateway shows its name": {"ODGT", "o.test x.test g.test t.test", "O-GT"},
+		"none inside the sender":             {"ODGT", "o.test x.test o.test y.test t.test", "O-OgT"},
+		"none inside the receiver":           {"ODGT", "o.test t.test x.test t.test", "OT-T"},
+		"none that may be the sender's":      {"ODGT", "x.test t.test", "-T"},
+		"none that may be the receiver's":    {"ODGT", "o.test x.test", "O-"},
+	} {
+		path.Routes = []roster.PathRoute{{Name: "in", Crosses: readProviders(t, c.route)}}
+		if got := spellOwners(path, c.hosts); got != c.want {
+			t.Errorf("%s: the owners of %q are %q, want %q", name, c.hosts, got, c.want)
+		}
+	}
+}
+
 func spellOwners(path *roster.Path, hosts string) (letters string) {
 	var hops []probes.Hop
 	for _, host := range strings.Fields(hosts) {
