@@ -55,7 +55,8 @@ func TestUsualTimes(t *testing.T) {
 			u.Add(canary)
 		}
 		if u.Estimate() != c.estimate*time.Second || u.Known() != c.known*time.Second {
-			t.Errorf("%s: estimated %v and known %v, want %ds and %ds", name, u.Estimate(), u.Known(), c.estimate, c.known)
+			t.Errorf("%s: estimated %v and known %v, want %ds and %ds",
+				name, u.Estimate(), u.Known(), c.estimate, c.known)
 		}
 	}
 }
