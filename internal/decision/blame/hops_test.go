@@ -43,11 +43,11 @@ func TestFindOwners(t *testing.T) {
 // Unknown servers between the sender's and the receiver's are taken for the gateway's, which g marks.
 func TestWhichServersAreTakenForTheGateways(t *testing.T) {
 	path := allProviders.path()
-	path.Hosts = [][]string{{"o.test"}, nil, nil, {"d.test"}, {"g.test"}, {"t.test"}}
+	path.Hosts = [][]string{{"o.test"}, {"s.test"}, nil, {"d.test"}, {"g.test"}, {"t.test"}}
 
 	for name, c := range map[string]struct{ route, hosts, want string }{
 		"all between sender and receiver":    {"ODGT", "o.test x.test y.test t.test", "OggT"},
-		"the same for outbound mail":         {"TGDO", "t.test x.test o.test", "TgO"},
+		"the same for outbound mail":         {"TGDS", "t.test x.test s.test", "TgS"},
 		"the DNS runs no mail server":        {"ODGT", "o.test d.test t.test", "OgT"},
 		"none on a route without a gateway":  {"ODT", "o.test x.test t.test", "O-T"},
 		"none if the gateway shows its name": {"ODGT", "o.test x.test g.test t.test", "O-GT"},
