@@ -10,6 +10,7 @@ import (
 
 	"mailquorum/internal/cluster/node"
 	"mailquorum/internal/cluster/wire"
+	"mailquorum/internal/decision/quorum"
 	"mailquorum/internal/decision/vote"
 	"mailquorum/internal/roster"
 	"mailquorum/internal/wait"
@@ -54,8 +55,10 @@ func describeWait(r *roster.Roster, self roster.Node, peers []node.Peer) string 
 
 	for i, s := range r.Services {
 		var missing []string
-		voters := r.VotingRegions(s.Name)
-		for _, g := range voters {
+		var voting roster.Set
+		rule := quorum.For(r, s.Name)
+		for _, region := range rule.Voters().Members() {
+			g := r.Regions[region]
 			var p node.Peer
 			if agent := r.AgentIndex(g.Name); agent >= 0 {
 				p = peers[agent]
@@ -67,12 +70,15 @@ func describeWait(r *roster.Roster, self roster.Node, peers []node.Peer) string 
 			case v.Opinion == vote.Abstain:
 				missing = append(missing, g.Name+" ("+v.Reason.String()+")")
 			case v.Reason == vote.Starting && slices.ContainsFunc(p.Report.Votes, isUpLike(r, s)): // it waits for its turn
+				voting |= 1 << region
 			case v.Opinion == vote.Unsettled:
 				missing = append(missing, g.Name+" (its first test message has not arrived yet)")
+			default:
+				voting |= 1 << region
 			}
 		}
 
-		if len(voters)-len(missing) < roster.QuorumSize(len(voters)) {
+		if !rule.Majority().Agree(voting) {
 			return fmt.Sprintf("waiting for votes on %s from %s", s.Name, strings.Join(missing, ", "))
 		}
 	}

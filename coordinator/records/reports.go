@@ -12,6 +12,7 @@ import (
 	"mailquorum/coordinator/records/terms"
 	"mailquorum/coordinator/report"
 	"mailquorum/internal/api"
+	"mailquorum/internal/decision/quorum"
 	"mailquorum/internal/roster"
 )
 
@@ -136,7 +137,7 @@ func (rs *Records) ReadReport(in api.Incident) (api.Report, error) {
 	r.Node = rs.Node.Name
 	r.Zone = rs.Zone.String()
 	r.Now = time.Now().UTC()
-	r.Quorum = roster.QuorumSize(len(ro.VotingRegions(cmp.Or(in.Services...))))
+	r.Quorum = quorum.For(ro, cmp.Or(in.Services...)).Size()
 	r.Interval = ro.IntervalOf(in.Services...)
 	r.Deadline = ro.Timing.WithDefaults().Deadline
 	return r, err
@@ -188,9 +189,9 @@ func (r *replicator) readMail(in api.Incident, until time.Time, add func(history
 // VotingRegions returns the regions that vote on one of an incident's services.
 func VotingRegions(ro *roster.Roster, in api.Incident) (names []string) {
 	for _, service := range in.Services {
-		for _, g := range ro.VotingRegions(service) {
-			if !slices.Contains(names, g.Name) {
-				names = append(names, g.Name)
+		for _, name := range quorum.For(ro, service).Names() {
+			if !slices.Contains(names, name) {
+				names = append(names, name)
 			}
 		}
 	}

@@ -3,6 +3,7 @@ package api
 import (
 	"cmp"
 
+	"mailquorum/internal/decision/quorum"
 	"mailquorum/internal/decision/verdict"
 	"mailquorum/internal/decision/vote"
 )
@@ -76,7 +77,7 @@ func (s Service) qualifyUp(g Region) Sight {
 		return SightChecking
 	case (s.IsFailing() || s.State == NotConfirmed) && !g.Vote.Arrived.After(s.Onset):
 		return SightOutdated
-	case s.IsFailing() && votesUp >= s.Quorum:
+	case s.IsFailing() && quorum.IsMajority(votesUp, len(s.Regions)):
 		return SightChecking
 	}
 	return SightUp

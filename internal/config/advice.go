@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"mailquorum/internal/decision/quorum"
 	"mailquorum/internal/duration"
 	"mailquorum/internal/providers"
 	"mailquorum/internal/roster"
@@ -286,8 +287,13 @@ func (f *File) controlsOf(region string) []string {
 
 // warnWeakQuorum warns if there are too few voters, or too many in one network.
 func (c adviser) warnWeakQuorum(at string, voters []string) {
+	var regions []roster.Region
+	for _, name := range voters {
+		regions = append(regions, roster.Region{Name: name, Domain: c.f.Region(name).Network})
+	}
+	rule := quorum.Among(regions)
+
 	n := len(voters)
-	quorum := roster.QuorumSize(n)
 	switch {
 	case n == 1:
 		c.warnf(at, "one region decides alone. "+
@@ -297,20 +303,17 @@ func (c adviser) warnWeakQuorum(at string, voters []string) {
 			"an outage raises only an unconfirmed alert, after ten minutes. Use 3 or 5 in production")
 	case n%2 == 0:
 		c.warnf(at, "with %d regions the quorum is %d. Only %d may go silent, the same as with %d regions",
-			n, quorum, n-quorum, n-1)
+			n, rule.Size(), n-rule.Size(), n-1)
 	}
 
-	networks := map[string]int{}
-	for _, name := range voters {
-		networks[cmp.Or(c.f.Region(name).Network, name)]++
-	}
+	networks := rule.Networks()
 	for _, network := range sortedNames(networks) {
-		switch k := networks[network]; {
+		switch k := networks[network].Len(); {
 		case k > 1 && k == n:
 			c.warnf(at, "all %d regions are in one network, %s, so a fault there looks like an outage", n, network)
-		case k > 1 && n-k < quorum:
+		case k > 1 && !rule.Majority().Agree(rule.Voters()&^networks[network]):
 			c.warnf(at, "%d of %d regions are in the network %s. If it fails, the rest cannot reach the quorum of %d",
-				k, n, network, quorum)
+				k, n, network, rule.Size())
 		}
 	}
 }
@@ -349,7 +352,7 @@ func (f *File) Describe() (facts []string) {
 			alerted += " (with a ticket's severity, because the file has no page)"
 		}
 		team := fmt.Sprintf("%s, in the incidents of %s, quorum %d of %s; alerts go to %s, tickets to %s",
-			plural(len(s.Routes), "route"), s.Provider, roster.QuorumSize(n), plural(n, "region"),
+			plural(len(s.Routes), "route"), s.Provider, quorum.Size(n), plural(n, "region"),
 			alerted, orNobody(s.Alerts.Ticket))
 		teams = append(teams, fact{s.Name, team})
 		speeds = append(speeds, fact{s.Name, f.describeSpeed(s) + s.describeVariants()})

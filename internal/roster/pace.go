@@ -88,8 +88,8 @@ func (s Service) TurnRoutes() int {
 	return len(s.Routes)
 }
 
-// Senders returns the indexes in Regions of the regions that take turns at a service. Unlike
-// VotingRegions, that includes those that are joining.
+// Senders returns the indexes in Regions of the regions that take turns at a service. That includes those that are
+// joining, and have no vote yet.
 func (r *Roster) Senders(s Service) (regions []int) {
 	for i, g := range r.Regions {
 		if len(s.Regions) == 0 || slices.Contains(s.Regions, g.Name) {

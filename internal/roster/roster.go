@@ -253,19 +253,6 @@ func (r *Roster) ServicesOf(provider string) (names []string) {
 	return names
 }
 
-// VotingRegions returns the regions that vote on the service, in roster order: N of
-// every quorum is their number. A joining region is not among them.
-func (r *Roster) VotingRegions(service string) []Region {
-	s, ok := r.Service(service)
-	if !ok {
-		return nil
-	}
-	return slices.DeleteFunc(slices.Clone(r.Regions), func(g Region) bool {
-		isLeftOut := len(s.Regions) > 0 && !slices.Contains(s.Regions, g.Name)
-		return isLeftOut || r.IsJoining(g.Name)
-	})
-}
-
 // IsJoining reports whether the region was added, but has no vote yet.
 func (r *Roster) IsJoining(region string) bool {
 	for i := range r.Nodes {
@@ -295,6 +282,3 @@ func (r *Roster) Coordinators() []Node {
 func (g Region) FailureDomain() string {
 	return cmp.Or(g.Domain, g.Name)
 }
-
-// QuorumSize is the number of regions out of n that decide: n/2 + 1.
-func QuorumSize(n int) int { return n/2 + 1 }

@@ -56,18 +56,8 @@ func TestHash(t *testing.T) {
 	}
 }
 
-func TestVotersAndAgents(t *testing.T) {
+func TestAgentsAndIndexes(t *testing.T) {
 	r := good()
-	names := func(list any) string { return fmt.Sprint(list) }
-	if got := names(r.VotingRegions("mail")); got != "[{eu aws} {us } {ap }]" {
-		t.Error(got)
-	}
-	if got := names(r.VotingRegions("eu-only")); got != "[{eu aws} {us }]" {
-		t.Errorf("roster order, not the service's: %s", got)
-	}
-	if r.VotingRegions("none") != nil {
-		t.Error("voters of no service")
-	}
 	if eu, ap, none := r.AgentIndex("eu"), r.AgentIndex("ap"), r.AgentIndex("none"); eu != 0 || ap != 2 || none != -1 {
 		t.Errorf("agents of eu: %d, of ap: %d, of no region: %d", eu, ap, none)
 	}
@@ -79,15 +69,6 @@ func TestVotersAndAgents(t *testing.T) {
 	}
 	if g := r.Regions; g[0].FailureDomain() != "aws" || g[1].FailureDomain() != "us" {
 		t.Error("failure domains")
-	}
-}
-
-// TestQuorum: two quorums always share a region, and a tie is not a quorum.
-func TestQuorum(t *testing.T) {
-	for n := 1; n < 100; n++ {
-		if q := QuorumSize(n); 2*q <= n || 2*(q-1) > n || q > n {
-			t.Errorf("quorum of %d: %d", n, q)
-		}
 	}
 }
 

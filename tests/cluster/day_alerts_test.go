@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"mailquorum/internal/api"
+	"mailquorum/internal/decision/quorum"
 	"mailquorum/internal/instant"
 	"mailquorum/internal/roster"
 	"mailquorum/internal/wording"
@@ -69,7 +70,7 @@ func (d *dayTale) checkNobodyIsWokenInVain() {
 // mayStaySilent reports whether faults of our own excuse that no alert came in some time. No inbound message can be sent
 // while the relay is paused.
 func (d *dayTale) mayStaySilent(truth serviceTruth, w window) bool {
-	isMost := func(regions int) bool { return len(allRegions)-regions < roster.QuorumSize(len(allRegions)) }
+	isMost := func(regions int) bool { return len(allRegions)-regions < quorum.Size(len(allRegions)) }
 	switch {
 	case isMost(d.countRegions(w, hostIsOff)), d.countRegions(w, reserveIsEmpty) > 0:
 		return true

@@ -13,8 +13,8 @@ import (
 	"mailquorum/coordinator/health"
 	"mailquorum/coordinator/records/store"
 	"mailquorum/internal/api"
+	"mailquorum/internal/decision/quorum"
 	"mailquorum/internal/instant"
-	"mailquorum/internal/roster"
 	"mailquorum/probes"
 	"mailquorum/tests/fake/mailsim"
 )
@@ -103,7 +103,7 @@ func (d *dayTale) checkBacklogTexts() {
 		if in.Backlog().Missing() < missing && !d.wasJustRepaired() || missing > 0 && callsDelivered.MatchString(text) {
 			d.Fatalf("at %s, %d messages of %s are missing, but it has %+v, and says:\n%s", clockTime(time.Now()), missing, in.ID, in.Backlog(), text)
 		}
-		isPublic := !in.Alerted.IsZero() && countRegionsMissingMail(in) >= roster.QuorumSize(len(allRegions))
+		isPublic := !in.Alerted.IsZero() && countRegionsMissingMail(in) >= quorum.Size(len(allRegions))
 		if isPublic && in.HasRecentBacklog(time.Now()) && time.Since(in.Closed) > closeSettles {
 			d.wantText("/public/", "may still be waiting", "It may then arrive twice.")
 		}

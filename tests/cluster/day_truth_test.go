@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"mailquorum/internal/decision/excuse"
+	"mailquorum/internal/decision/quorum"
 	"mailquorum/internal/instant"
 	"mailquorum/internal/roster"
 	"mailquorum/probes"
@@ -225,7 +226,7 @@ func (s serviceTruth) countHindered(w window) int {
 
 // mayBeUnknown reports whether our own faults can have left too few regions that could tell.
 func (s serviceTruth) mayBeUnknown(minute window) bool {
-	return len(allRegions)-s.countHindered(minute) < roster.QuorumSize(len(allRegions)) || s.isAfterLastTrial(minute)
+	return len(allRegions)-s.countHindered(minute) < quorum.Size(len(allRegions)) || s.isAfterLastTrial(minute)
 }
 
 // isAfterLastTrial reports whether a minute is among the last of a refusal, and follows mail to an address that the relay
@@ -262,7 +263,7 @@ func (s serviceTruth) certainOutages() (certain []window) {
 			}
 		}
 
-		needed, dating := roster.QuorumSize(len(allRegions)), 1
+		needed, dating := quorum.Size(len(allRegions)), 1
 		if s.countHindered(o) > 0 {
 			needed, dating = len(allRegions), len(allRegions)
 		}
@@ -323,7 +324,7 @@ func (s serviceTruth) findRecovery(repaired time.Time) time.Time {
 	}
 
 	slices.SortFunc(arrivals, time.Time.Compare)
-	return arrivals[roster.QuorumSize(len(allRegions))-1]
+	return arrivals[quorum.Size(len(allRegions))-1]
 }
 
 // mayLookUp reports whether broken mail may still be called working at some time, in an incident with that onset.

@@ -17,6 +17,7 @@ import (
 	"mailquorum/coordinator/incident"
 	"mailquorum/daemon"
 	"mailquorum/internal/api"
+	"mailquorum/internal/decision/quorum"
 	"mailquorum/internal/roster"
 	"mailquorum/setup"
 	"mailquorum/tests/fake/pagersim"
@@ -158,7 +159,7 @@ func (s *tale) cut(sides []string) {
 	s.parted = time.Now()
 	s.minor = map[string]bool{}
 	for i, a := range regions {
-		s.minor[a] = size[side[a]] < roster.QuorumSize(len(regions))
+		s.minor[a] = size[side[a]] < quorum.Size(len(regions))
 		for _, b := range regions[:i] {
 			s.Network.Cut(s.Hosts[a].Name, s.Hosts[b].Name, side[a] != side[b])
 		}
@@ -408,7 +409,7 @@ func (s *tale) takesPart(region string) bool {
 func (s *tale) quorum() []string {
 	for _, region := range regions[:3] {
 		heard := slices.DeleteFunc(slices.Clone(regions), func(peer string) bool { return !s.takesPart(peer) || s.side[peer] != s.side[region] })
-		if s.takesPart(region) && len(heard) >= roster.QuorumSize(len(regions)) {
+		if s.takesPart(region) && len(heard) >= quorum.Size(len(regions)) {
 			return heard
 		}
 	}
@@ -425,7 +426,7 @@ const (
 func (s *tale) checkOutageIsAlerted() {
 	witnesses := slices.DeleteFunc(s.quorum(), func(region string) bool { return s.faults["path"] == region })
 	isHeldBack := slices.ContainsFunc(s.windows, func(w window) bool { return time.Since(w.until) < time.Minute || s.hasWrongClock })
-	isDue := s.broken && !isHeldBack && time.Since(s.changed) > alertedWithin && len(witnesses) >= roster.QuorumSize(len(regions))
+	isDue := s.broken && !isHeldBack && time.Since(s.changed) > alertedWithin && len(witnesses) >= quorum.Size(len(regions))
 	if isDue && !slices.ContainsFunc(findAlerts(s.Pager, api.SubjectDelivery), pagersim.Incident.Open) {
 		s.Fatalf("a lasting outage has no open alert: %+v\n%s", s.Pager.Incidents(), s.drawVotes())
 	}

@@ -159,8 +159,8 @@ var otherBugs = []bug{
 	{
 		name:     "wiring: CheckQuorum passes without a quorum",
 		file:     "coordinator/coordinator.go",
-		old:      `fresh < need {`,
-		new:      `fresh < need-1 {`,
+		old:      `v.IsAlone() {`,
+		new:      `v.N == 0 {`,
 		packages: "./coordinator",
 		run:      "^TestCheckQuorumNeedsAQuorum$",
 	},

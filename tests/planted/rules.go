@@ -8,11 +8,11 @@ type rule struct {
 
 var rules = []rule{
 	{"a blockage needs a quorum", "two-of-five-fail",
-		"internal/decision/verdict/group.go", "g.quorum = roster.QuorumSize(g.voters.Len())", "g.quorum = 1"},
+		"internal/decision/quorum/quorum.go", "return voters/2 + 1", "return 1"},
 	{"a quorum spans two networks", "local-one-transit",
-		"internal/decision/verdict/group.go", "(g.spansNetworks(regions) || !g.spansNetworks(g.voters))", "true"},
+		"internal/decision/quorum/quorum.go", "regions&^r.dominant != 0", "true"},
 	{"one refused password is no outage", "password-expires",
-		"internal/decision/verdict/blockage.go", "s.isQuorum(all) && s.spansLogins(all)", "s.isQuorum(all)"},
+		"internal/decision/verdict/blockage.go", "s.quorum.Agree(all) && s.spansLogins(all)", "s.quorum.Agree(all)"},
 	{"one region hides no blockage", "liar-flaps",
 		"internal/decision/verdict/blockage.go", "earlier != nil && earlier.isCurrent", "earlier != nil && false"},
 	{"a blockage is on all routes", "two-accounts-one-refused",
@@ -67,7 +67,7 @@ var rules = []rule{
 	{"an earlier backlog ends no blockage", "stop-beside-a-backlog",
 		"internal/decision/verdict/run.go", "r.arrivals = s.dropStragglers(r.arrivals)", ""},
 	{"a backlog does not make the monitor blind", "backlog-during-a-stop",
-		"coordinator/incident/episode.go", "v.Count(fails) >= v.Q", "v.Count(fails) < 0"},
+		"coordinator/incident/episode.go", "v.IsMajority(fails)", "v.Count(fails) < 0"},
 	{"the hold grows with each relapse", "mimecast-2019",
 		"coordinator/incident/course.go", "h.relapse(lull, o.timing)", ""},
 	{"other suspects are a new incident", "another-company-fails",

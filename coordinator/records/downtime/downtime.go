@@ -136,7 +136,7 @@ func (m *mail) measure(groupDown periods) (f findings) {
 	f.degraded, f.losing = m.findShares(union(f.down, groupDown))
 
 	// Unless a quorum cannot read the mailbox, that may be a region's own trouble, and the mail has simply not arrived.
-	f.down = union(f.down, f.unreadable.without(covered(m.quorum(), regions.unreadable...)))
+	f.down = union(f.down, f.unreadable.without(agreed(m.quorum, regions.unreadable)))
 	return f
 }
 

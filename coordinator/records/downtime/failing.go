@@ -49,7 +49,7 @@ func (m *mail) followRegions() (r regions) {
 		byRegion[e.region] = append(byRegion[e.region], e)
 	}
 
-	for _, region := range m.voters {
+	for _, region := range m.quorum.Names() {
 		failing, lapsed, held := m.findFailing(byRegion[region])
 		off := m.findPauses(region).without(held)
 		failing, lapsed = failing.without(off), union(lapsed, failing.within(off))
@@ -142,9 +142,13 @@ func (m *mail) findPauses(region string) periods {
 	return union(all...)
 }
 
-// findStandstills returns the periods in which too few regions were running for a quorum.
+// findStandstills returns the periods in which no majority of the regions was running.
 func (m *mail) findStandstills(r regions) periods {
-	return covered(len(m.voters)-m.quorum()+1, r.off...)
+	var running []periods
+	for _, off := range r.off {
+		running = append(running, periods{m.window}.without(off))
+	}
+	return periods{m.window}.without(agreed(m.quorum.Majority(), running))
 }
 
 // endAtAnyArrival ends each period when mail arrives in any region, and after maxLapse at the latest.
@@ -208,13 +212,13 @@ func (m *mail) findDowntime(r regions) periods {
 		counted = append(counted, union(r.failing[i], r.lapsed[i]))
 	}
 
-	down := covered(m.quorum(), counted...).within(union(r.failing...))
+	down := agreed(m.quorum, counted).within(union(r.failing...))
 	down = m.backdate(down, r.events, failure).keep(func(p period) bool {
 		return p.to-p.from >= m.scale(minDowntime) && m.failsInParts(widespread, m.sentIn(p)) && m.hasStopped(p)
 	})
 
 	// If no region was failing for a while and most could not test, that time is unknown, even between two outages.
-	return down.without(covered(m.quorum(), r.lapsed...).without(union(r.failing...)))
+	return down.without(agreed(m.quorum.Majority(), r.lapsed).without(union(r.failing...)))
 }
 
 // hasStopped reports whether two canaries of a period were refused, or have waited for longer than maxSlow. When mail
@@ -241,14 +245,14 @@ func (m *mail) findUnreadable(r regions) periods {
 		counted = append(counted, union(r.failing[i], r.unreadable[i]))
 	}
 
-	down := covered(m.quorum(), counted...).within(union(r.unreadable...))
+	down := agreed(m.quorum, counted).within(union(r.unreadable...))
 	down = down.keep(func(p period) bool { return p.to-p.from >= m.scale(minDowntime) })
-	return down.without(covered(len(m.voters), r.off...))
+	return down.without(covered(len(r.off), r.off...))
 }
 
-// findBlindness returns when fewer than a quorum of regions would have noticed an outage.
+// findBlindness returns when no majority of the regions would have noticed an outage.
 func (m *mail) findBlindness(r regions) periods {
-	blind := periods{m.window}.without(covered(m.quorum(), r.able...))
+	blind := periods{m.window}.without(agreed(m.quorum.Majority(), r.able))
 	return m.backdate(blind, r.events, failure, setAside)
 }
 
@@ -288,7 +292,7 @@ func (m *mail) backdate(all periods, events []event, kinds ...eventKind) periods
 // findSilence returns when no canary arrived for longer than a dead minority of regions would explain. The last arrival
 // before such a time counts as good news for one interval.
 func (m *mail) findSilence(events []event) (silent periods) {
-	limit := int64(m.senders-m.quorum()+1)*m.interval + m.grace()
+	limit := int64(m.senders-m.quorum.Size()+1)*m.interval + m.grace()
 	last := m.window.from - limit - 1
 
 	for _, e := range events {

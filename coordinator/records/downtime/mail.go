@@ -10,6 +10,7 @@ import (
 
 	"mailquorum/internal/api"
 	"mailquorum/internal/decision/excuse"
+	"mailquorum/internal/decision/quorum"
 	"mailquorum/internal/roster"
 )
 
@@ -21,7 +22,7 @@ type mail struct {
 	scans    []canary // the periods in which a mailbox could not be read
 	pauses   []canary // the times in which a region did not run
 
-	voters   []string
+	quorum   quorum.Rule
 	senders  int   // how many regions take turns
 	parts    int   // how many mailboxes a service has, or how many services a group
 	interval int64 // the time between two scheduled canaries
@@ -58,14 +59,12 @@ func readMail(in Input, service string, lanes []Lane) *mail {
 	margin := Margin(in.Roster, service)
 	m := &mail{
 		window:   period{in.From.Add(-margin).UnixMilli(), min(in.To.Add(margin).UnixMilli(), in.Now.UnixMilli())},
+		quorum:   quorum.For(in.Roster, service).Majority(),
 		senders:  len(in.Roster.Senders(s)),
 		parts:    max(1, len(s.Mailboxes)),
 		interval: s.Interval.Milliseconds(),
 		slow:     s.Slow.Milliseconds(),
 		timing:   in.Roster.Timing.WithDefaults(),
-	}
-	for _, g := range in.Roster.VotingRegions(service) {
-		m.voters = append(m.voters, g.Name)
 	}
 
 	for _, l := range lanes {
@@ -131,8 +130,8 @@ func mergeGroup(byService map[string]*mail, stays map[string]api.Range) *mail {
 		group.pauses = append(group.pauses, m.pauses...)
 		group.window = period{max(group.window.from, m.window.from), min(group.window.to, m.window.to)}
 		group.interval = max(group.interval, m.interval)
-		if len(m.voters) > len(group.voters) {
-			group.voters, group.senders = m.voters, m.senders
+		if m.quorum.Voters().Len() > group.quorum.Voters().Len() {
+			group.quorum, group.senders = m.quorum, m.senders
 		}
 	}
 	group.sortCanaries()
@@ -141,8 +140,6 @@ func mergeGroup(byService map[string]*mail, stays map[string]api.Range) *mail {
 	group.interval = max(group.interval/int64(len(services)), min(group.interval, group.timing.Deadline.Milliseconds()))
 	return &group
 }
-
-func (m *mail) quorum() int { return roster.QuorumSize(len(m.voters)) }
 
 // turn returns the time between two scheduled canaries of one region.
 func (m *mail) turn() int64 { return m.interval * int64(m.senders) }

@@ -4,6 +4,9 @@ import (
 	"cmp"
 	"slices"
 	"sort"
+
+	"mailquorum/internal/decision/quorum"
+	"mailquorum/internal/roster"
 )
 
 // period is the time [from, to) in Unix milliseconds.
@@ -12,24 +15,46 @@ type period struct{ from, to int64 }
 // periods is a set of times. Its periods are sorted, and neither overlap nor touch.
 type periods []period
 
-// covered returns the times that lie in at least n of the sets.
-func covered(n int, sets ...periods) (out periods) {
-	type edge struct {
-		at   int64
-		step int
-	}
-	var edges []edge
-	for _, set := range sets {
+// edge is the beginning or the end of a period in one of several sets.
+type edge struct {
+	at   int64
+	set  int32 // the index of that set
+	step int32 // 1 at a beginning, and -1 at an end
+}
+
+// listEdges returns the edges of some sets, oldest first.
+func listEdges(sets []periods) (edges []edge) {
+	for i, set := range sets {
 		for _, p := range set {
-			edges = append(edges, edge{p.from, 1}, edge{p.to, -1})
+			edges = append(edges, edge{p.from, int32(i), 1}, edge{p.to, int32(i), -1})
 		}
 	}
 	slices.SortFunc(edges, func(a, b edge) int { return cmp.Compare(a.at, b.at) })
+	return edges
+}
 
+// covered returns the times that lie in at least n of the sets.
+func covered(n int, sets ...periods) (out periods) {
+	edges := listEdges(sets)
 	depth := 0
 	for i, e := range edges {
-		depth += e.step
+		depth += int(e.step)
 		if depth >= n && i+1 < len(edges) {
+			out.add(e.at, edges[i+1].at)
+		}
+	}
+	return out
+}
+
+// agreed takes the times at which each voter saw something, in the order of the rule's Names. It returns the times at
+// which a quorum did.
+func agreed(rule quorum.Rule, byVoter []periods) (out periods) {
+	voters := rule.Voters().Members()
+	edges := listEdges(byVoter)
+	var seeing roster.Set
+	for i, e := range edges {
+		seeing ^= 1 << voters[e.set]
+		if rule.Agree(seeing) { // never at the last edge, where all periods have ended
 			out.add(e.at, edges[i+1].at)
 		}
 	}

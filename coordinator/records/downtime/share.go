@@ -33,18 +33,18 @@ func (m *mail) findShares(down periods) (degraded, losing periods) {
 	}
 
 	var slowOrLossy, lossy []periods
-	for _, region := range m.voters {
+	for _, region := range m.quorum.Names() {
 		slowOrLossy = append(slowOrLossy, m.findTroubled(sample, region, m.isSlowOrLost))
 		lossy = append(lossy, m.findTroubled(sample, region, canary.isLost))
 	}
-	degraded = covered(m.quorum(), slowOrLossy...).keep(m.isWidespread)
+	degraded = agreed(m.quorum, slowOrLossy).keep(m.isWidespread)
 
 	for i, c := range sample {
 		if c.isLost() && i > 0 {
 			losing.add(max(sample[i-1].sent, c.sent-m.interval), c.sent)
 		}
 	}
-	return degraded, losing.within(degraded).within(covered(m.quorum(), lossy...))
+	return degraded, losing.within(degraded).within(agreed(m.quorum, lossy))
 }
 
 // isLost reports whether a canary was refused, or has not arrived by its deadline.

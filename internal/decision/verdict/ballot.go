@@ -293,7 +293,7 @@ func (s *scope) findUnfit(ballots []Ballot) (regions, routes Set) {
 	}
 
 	for _, route := range s.routes.Members() {
-		if s.isQuorum(s.regionsWhere(route, kind.isInconclusive)) {
+		if s.quorum.Agree(s.regionsWhere(route, kind.isInconclusive)) {
 			routes |= 1 << route
 		}
 	}

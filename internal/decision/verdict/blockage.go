@@ -47,7 +47,7 @@ func (s *scope) findBlockages() {
 			if earlier := s.lastBlockage(); earlier != nil && earlier.isCurrent {
 				continue
 			}
-			b.ended = s.earliestOfQuorum(s.eachVoter(func(region int) time.Time { return s.firstArrival(region, b.until) }))
+			b.ended = s.quorum.Majority().Since(func(region int) time.Time { return s.firstArrival(region, b.until) })
 		}
 		s.blockages = append(s.blockages, b)
 	}
@@ -86,7 +86,7 @@ func (s *scope) agree(runs []*run) bool {
 			certain |= 1 << r.region
 		}
 	}
-	return s.isQuorum(certain) || s.isQuorum(all) && s.spansLogins(all)
+	return s.quorum.Agree(certain) || s.quorum.Agree(all) && s.spansLogins(all)
 }
 
 // findOverlaps returns the periods in which a quorum of regions was failing at the same time. A region is failing from
@@ -144,9 +144,8 @@ func (s *scope) mayBeChance(b *blockage) bool {
 	for _, c := range b.failures {
 		counts[c.Region]++
 	}
-	slices.Sort(counts)
-	shortest := counts[len(counts)-s.quorum]
-	if shortest >= max(certainRun, 2*certainRun/s.quorum) {
+	shortest := s.quorum.Majority().Reached(func(region int) int { return counts[region] })
+	if shortest >= max(certainRun, 2*certainRun/s.quorum.Size()) {
 		return false
 	}
 
@@ -162,7 +161,7 @@ func (s *scope) mayBeChance(b *blockage) bool {
 		}
 	}
 	share := float64(failed) / backgroundSamples
-	return math.Pow(share, float64(shortest*s.quorum)) > blockageChance
+	return math.Pow(share, float64(shortest*s.quorum.Size())) > blockageChance
 }
 
 // isDead reports whether the newest canaries of one region or route have all failed. That region or route is then down
@@ -243,7 +242,7 @@ func (s *scope) exportBlockage(b *blockage, service int) Blockage {
 		return out
 	}
 
-	// The incident stays open only for mail that is missing in a quorum of regions. A relay's mail does not count, since
+	// The incident stays open only for mail that is missing in most regions. A relay's mail does not count, since
 	// it may have bounced without our knowing.
 	var waiting Set
 	moved := b.ended
@@ -256,7 +255,7 @@ func (s *scope) exportBlockage(b *blockage, service int) Blockage {
 			waiting |= 1 << c.Region
 		}
 	}
-	if (waiting & s.voters).Len() >= s.quorum {
+	if s.quorum.Majority().Agree(waiting) {
 		out.Backlog = instant.Min(moved.Add(s.timing.Scale(backlogWait)), b.ended.Add(s.timing.Scale(maxBacklogWait)))
 	}
 	return out

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"mailquorum/internal/decision/quorum"
 	"mailquorum/internal/decision/vote"
 	"mailquorum/internal/instant"
 	"mailquorum/internal/roster"
@@ -66,7 +67,7 @@ func (s *scope) awaitsMail() bool {
 			once |= 1 << c.Region
 		}
 	}
-	return s.isQuorum(twice)
+	return s.quorum.Agree(twice)
 }
 
 // isStuck reports whether a sample that has not arrived was refused or is overdue, whoever is to blame. A canary that
@@ -97,4 +98,9 @@ func (v *Verdict) CanTellNow(path *roster.Path) int {
 		isHindered := f != nil && time.Unix(f.Since, 0).After(b.Vote.Arrived)
 		return b.IsVouched && isHindered || b.Vote.Opinion == vote.Up && (isHindered || b.FailingSince.After(b.Vote.Arrived))
 	})
+}
+
+// IsBlindNow is like IsBlind, but counts the regions as CanTellNow does.
+func (v *Verdict) IsBlindNow(path *roster.Path) bool {
+	return !quorum.IsMajority(v.CanTellNow(path), v.N)
 }

@@ -289,7 +289,7 @@ func (w *walker) addFailure(c *sample, gap int, key [3]int) {
 	}
 
 	// A lone region has nobody to confirm its failures, so it needs as many as two regions do.
-	needed := max(2, 4/s.quorum)
+	needed := max(2, 4/s.quorum.Size())
 	if len(r.failures) >= needed && w.testableRoutes()&^r.routes == 0 {
 		r.isComplete = true
 	}

@@ -106,7 +106,7 @@ func (s *scope) coversParts(e evidence) bool { return s.countParts(e) >= min(len
 // lacksQuorum reports whether a failure may be a region's own trouble, because fewer than a quorum have failed at the
 // same step. It then says nothing about that server, and counts as mail that has not arrived.
 func (s *scope) lacksQuorum(c *sample, e evidence) bool {
-	return c.mayBeLocal() && !s.isQuorum(e.regionsByMode[c.failureMode()])
+	return c.mayBeLocal() && !s.quorum.Agree(e.regionsByMode[c.failureMode()])
 }
 
 // describe converts some failures to a Finding about one service of the scope. The caller sets From and Until.
@@ -114,7 +114,7 @@ func (s *scope) describe(e evidence, service int) Finding {
 	f := Finding{First: e.failures[0].at, Cause: Describe(e.common.Observation)}
 	f.Cause.BlocksTenant = s.blocksTenant(e.common)
 	mode := e.common.failureMode()
-	if s.isQuorum(e.regions) && s.lacksQuorum(e.common, e) { // a finding about one region keeps that region's error
+	if s.quorum.Agree(e.regions) && s.lacksQuorum(e.common, e) { // a finding about one region keeps that region's error
 		mode = notArrived
 		f.Cause = vote.Vote{Reason: vote.Overdue, Stage: probes.StageTransit, Last: f.Cause.Last}
 	}

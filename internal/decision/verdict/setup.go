@@ -111,7 +111,7 @@ func (s *scope) showsSetupTrouble(c *sample) bool {
 // failsAtOwnEnds reports whether our own account, relay or port stops the mail on all routes. That has its own ticket.
 func (s *scope) failsAtOwnEnds() bool {
 	return !slices.ContainsFunc(s.routes.Members(), func(route int) bool {
-		return !s.isQuorum(s.regionsWhere(route, kind.isOwnEnd))
+		return !s.quorum.Agree(s.regionsWhere(route, kind.isOwnEnd))
 	})
 }
 

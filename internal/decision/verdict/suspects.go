@@ -90,7 +90,7 @@ func (s *scope) clearingTime(firstFailure time.Time) time.Time {
 // isInTrouble reports whether a route takes part in the scope's blockage or failing share.
 func (s *scope) isInTrouble(route int) bool {
 	if s.isBlocked() {
-		return s.routes.Has(route) && !s.isQuorum(s.regionsWhere(route, kind.isOwnEnd))
+		return s.routes.Has(route) && !s.quorum.Agree(s.regionsWhere(route, kind.isOwnEnd))
 	}
 	return s.wholeShare() != nil && s.routes.Has(route) && !s.isIsolatedRoute(route)
 }
@@ -116,8 +116,8 @@ func (f *followUps) askWitness(route int, since time.Time, share float64) {
 	})
 }
 
-// flowOf sums up what all regions know about a route: whether it works, or how it fails. Either answer takes a quorum,
-// so one region can neither clear the culprit nor have another provider blamed.
+// flowOf sums up what all regions know about a route: whether it works, or how it fails. Either answer takes most
+// regions, so one region can neither clear the culprit nor have another provider blamed.
 func (s *scope) flowOf(route int, share float64) blame.Flow {
 	isFailure := func(k kind) bool { return k.isFailure() || k == outsiders }
 	failing := s.regionsWhere(route, isFailure)
@@ -131,7 +131,7 @@ func (s *scope) flowOf(route int, share float64) blame.Flow {
 	case sh != nil:
 		failures = sh.evidence.failures
 		since = sh.from
-	case s.isQuorum(failing):
+	case s.quorum.Agree(failing):
 		for _, region := range failing.Members() {
 			l := s.regions[region].lanes[route]
 			failures = append(failures, l.newest())
@@ -174,7 +174,7 @@ func (s *scope) isPortOpen(failures []*sample) bool {
 			unchecked |= 1 << c.Region
 		}
 	}
-	return unchecked == 0 || s.isQuorum(failing&^unchecked)
+	return unchecked == 0 || s.quorum.Agree(failing&^unchecked)
 }
 
 // shareOn returns the share that fails on a route in a quorum of regions, or nil.
@@ -203,7 +203,7 @@ func symptomOf(c *sample) blame.Flow {
 }
 
 // workingFlow says whether a route is unaffected by a fault that stops this fraction of the mail, and since when. That
-// takes arrivals in a quorum of regions, and so many in a row that the fault would have stopped three of them. If a
+// takes arrivals in most regions, and so many in a row that the fault would have stopped three of them. If a
 // tenth of the mail fails, that is 30.
 func (s *scope) workingFlow(route int, share float64) blame.Flow {
 	needed := 1
@@ -225,7 +225,7 @@ func (s *scope) workingFlow(route int, share float64) blame.Flow {
 			regions |= 1 << c.Region
 			needed--
 		}
-		if needed <= 0 && regions.Len() >= s.quorum {
+		if needed <= 0 && s.quorum.Majority().Agree(regions) {
 			return blame.Flow{Symptom: blame.Works, At: c.at}
 		}
 	}

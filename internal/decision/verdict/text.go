@@ -130,7 +130,7 @@ func (v *Verdict) ShortfallReason() string {
 	switch {
 	case v.IsBlind():
 		return fmt.Sprintf("too few can tell (%d of %d)", v.CanTell(), v.N)
-	case v.State != Regional || v.Down < v.Q:
+	case v.State != Regional || !v.IsMajority((*Ballot).IsDown):
 		return ""
 	}
 

@@ -13,6 +13,7 @@ import (
 
 	"mailquorum/internal/decision/excuse"
 	"mailquorum/internal/decision/observation"
+	"mailquorum/internal/decision/quorum"
 	"mailquorum/internal/decision/vote"
 	"mailquorum/internal/roster"
 	"mailquorum/internal/testing/wiretest"
@@ -110,7 +111,7 @@ func withMinority(t *rapid.T, honest func(time.Time) bool) (w *world, regions in
 	regions = rapid.SampledFrom([]int{3, 5, 7}).Draw(t, "regions")
 	w = newWorld(regions)
 	for region := range regions {
-		if region < roster.QuorumSize(regions) {
+		if region < quorum.Size(regions) {
 			w.addTurns(region, honest)
 		} else {
 			w.addLies(t, region)

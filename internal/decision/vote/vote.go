@@ -1,6 +1,6 @@
 // Package vote defines how one region sees a service: its opinion with the reason, the faults of its own host and
 // accounts, and the changes that it has noticed. Package verdict derives the opinion from the region's observations.
-// The package is pure.
+// The votes are counted by package quorum. Both are pure, like this one.
 package vote
 
 import (

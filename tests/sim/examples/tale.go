@@ -16,6 +16,7 @@ import (
 	"mailquorum/coordinator/records/terms"
 	"mailquorum/coordinator/report"
 	"mailquorum/internal/api"
+	"mailquorum/internal/decision/quorum"
 	"mailquorum/internal/roster"
 	"mailquorum/probes"
 	"mailquorum/tests/scenario"
@@ -229,15 +230,11 @@ func incidentReport(s *scenario.Scenario, r *scenario.Result, in api.Incident) a
 			a.Add(history.Row{Region: c.Region, Canary: c.Canary})
 		}
 	}
-	var voters []string
-	for _, g := range s.Roster.VotingRegions(in.Services[0]) {
-		voters = append(voters, g.Name)
-	}
+	voters := quorum.For(s.Roster, in.Services[0]).Names()
 	out := a.BuildReport(voters)
 	out.Cluster, out.Node, out.Now = s.Roster.Cluster, s.Roster.Coordinators()[0].Name, s.End
 	timing := s.Roster.Timing.WithDefaults()
-	out.Quorum, out.Interval, out.Deadline = roster.QuorumSize(
-		len(voters)), s.Roster.IntervalOf(in.Services...), timing.Deadline
+	out.Quorum, out.Interval, out.Deadline = quorum.Size(len(voters)), s.Roster.IntervalOf(in.Services...), timing.Deadline
 	return out
 }
 

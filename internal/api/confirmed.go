@@ -4,11 +4,12 @@ import (
 	"maps"
 	"slices"
 
-	"mailquorum/internal/roster"
+	"mailquorum/internal/decision/quorum"
 )
 
 // One region's trouble says nothing about the provider's mail: the region may be unable to connect, or its host may
 // have died with test messages under way. So users and providers hear only what a quorum of regions saw (promise 8).
+// A stored incident does not have the regions' networks, so here any majority passes for a quorum.
 
 // absentFates are the fates of a test message that was accepted, and has not arrived.
 var absentFates = []Fate{FateAwaited, FateMissing, FateLost}
@@ -42,7 +43,7 @@ func (in Incident) listMinority(count func(Mail) int) []string {
 		}
 	}
 
-	if !in.IsDelivery() || len(in.Votes.Ballots) == 0 || voters >= roster.QuorumSize(len(in.Votes.Ballots)) {
+	if !in.IsDelivery() || len(in.Votes.Ballots) == 0 || quorum.IsMajority(voters, len(in.Votes.Ballots)) {
 		return nil
 	}
 	return filter(slices.Sorted(maps.Keys(in.MailByRegion)), hasSeen)
