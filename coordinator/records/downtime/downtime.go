@@ -7,11 +7,11 @@
 //
 //   - The time in which a direction was being set up is unknown (setup.go).
 //   - A region is failing from the first of two failed canaries in a row until its own next arrival, and while it
-//     cannot read the mailbox. Mail is down while most regions are failing, if that lasts a minute. A time in which all
+//     cannot read the mailbox. Mail is down while a quorum is failing, if that lasts a minute. A time in which all
 //     mail arrived within two minutes is not down (failing.go).
 //   - The time is unknown while too few regions can test: they do not run, are silent, or have set their canaries
-//     aside.
-//   - Mail is degraded while some of it is late or fails in most regions (share.go).
+//     aside. It is also unknown while the regions of one network have trouble, and no region elsewhere can test.
+//   - Mail is degraded while some of it is late or fails in a quorum (share.go).
 //   - It is up as long as canaries keep arriving, and unknown otherwise.
 //
 // The same rules apply to all canaries of a group of like domains, each of which inherits the result from its own first
@@ -28,7 +28,7 @@ import (
 
 // RuleVersion numbers the rules of Measure. Raise it with each change of their results: coordinators then drop the
 // spans that they have saved, and measure the past anew.
-const RuleVersion = 4
+const RuleVersion = 5
 
 // State is what is known of a service's mail at some time.
 type State uint8
@@ -107,6 +107,7 @@ func Measure(in Input) map[string][]Span {
 		own := m.measure(group.down)
 		own.untested = m.findUntested(in.IsEstablished[service])
 		own.down = own.down.without(m.findLulls(own.down, union(group.down, group.unreadable)))
+		own.unconfirmed = own.unconfirmed.without(m.findLulls(own.unconfirmed, union(group.down, group.unconfirmed)))
 		spans[service] = paint(period{in.From.UnixMilli(), in.To.UnixMilli()}, own, group)
 	}
 	return spans
@@ -118,6 +119,7 @@ type findings struct {
 	untested         periods // no canary had counted yet
 	down, unreadable periods
 	blind            periods // too few regions could test
+	unconfirmed      periods // the regions of one network had trouble, and no others could test
 	degraded, losing periods
 	silent           periods // nothing arrived although canaries were due, or since the regions could test again
 }
@@ -134,10 +136,30 @@ func (m *mail) measure(groupDown periods) (f findings) {
 	f.silent = union(m.findSilence(regions.events), m.untilArrival(f.blind, regions.events))
 	f.blind = union(f.blind, m.findStandstills(regions))
 	f.degraded, f.losing = m.findShares(union(f.down, groupDown))
+	f.unconfirmed = m.findUnconfirmed(regions, groupDown)
 
 	// Unless a quorum cannot read the mailbox, that may be a region's own trouble, and the mail has simply not arrived.
 	f.down = union(f.down, f.unreadable.without(agreed(m.quorum, regions.unreadable)))
 	return f
+}
+
+// findUnconfirmed returns when mail would have been down or degraded, except that the regions which saw it share a
+// network, and no region elsewhere could have agreed or disagreed.
+func (m *mail) findUnconfirmed(r regions, groupDown periods) periods {
+	if !m.quorum.HasDominantNetwork() {
+		return nil
+	}
+
+	most := *m
+	most.quorum = m.quorum.Majority()
+	down := most.findDowntime(r)
+	degraded, _ := most.findShares(union(down, groupDown))
+
+	var testing []periods
+	for i := range r.able {
+		testing = append(testing, r.able[i].without(r.off[i]))
+	}
+	return union(down, most.findUnreadable(r), degraded).without(agreed(m.quorum, testing))
 }
 
 // findLulls returns the parts of a domain's own downtime in which the rest of its group worked again. A domain that
@@ -162,7 +184,7 @@ func paint(whole period, own, group findings) (spans []Span) {
 		{own.untested, Span{State: Unknown}},
 		{group.down, Span{State: Down, IsInferred: true}},
 		{group.unreadable, Span{State: Down, IsUnreadable: true, IsInferred: true}},
-		{union(own.blind, group.blind), Span{State: Unknown}},
+		{union(own.blind, group.blind, own.unconfirmed, group.unconfirmed), Span{State: Unknown}},
 		{group.losing.within(own.degraded), Span{State: Losing}},
 		{group.losing, Span{State: Losing, IsInferred: true}},
 		{own.losing.without(group.degraded), Span{State: Losing}},

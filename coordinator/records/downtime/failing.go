@@ -204,7 +204,7 @@ func (m *mail) fewParts() int {
 	return 2
 }
 
-// findDowntime returns when most regions were failing. A region that was failing and then stopped testing, as after a
+// findDowntime returns when a quorum was failing. A region that was failing and then stopped testing, as after a
 // reboot, still counts while another is failing and no mail arrives anywhere.
 func (m *mail) findDowntime(r regions) periods {
 	var counted []periods
@@ -238,7 +238,7 @@ func (m *mail) hasStopped(p period) bool {
 	return stopped >= 2
 }
 
-// findUnreadable returns when most regions were failing or could not read the mailbox, and some could not read it.
+// findUnreadable returns when a quorum was failing or could not read the mailbox, and some could not read it.
 func (m *mail) findUnreadable(r regions) periods {
 	var counted []periods
 	for i := range r.failing {

@@ -59,7 +59,7 @@ func readMail(in Input, service string, lanes []Lane) *mail {
 	margin := Margin(in.Roster, service)
 	m := &mail{
 		window:   period{in.From.Add(-margin).UnixMilli(), min(in.To.Add(margin).UnixMilli(), in.Now.UnixMilli())},
-		quorum:   quorum.For(in.Roster, service).Majority(),
+		quorum:   quorum.For(in.Roster, service),
 		senders:  len(in.Roster.Senders(s)),
 		parts:    max(1, len(s.Mailboxes)),
 		interval: s.Interval.Milliseconds(),

@@ -18,8 +18,8 @@ const (
 	maxBurstGap = 2 * time.Hour // bursts that are further apart do not belong together
 )
 
-// findShares returns when mail was degraded: most regions kept having failures or delays, and it was not down. losing
-// is the part of that time that counts as downtime, because canaries were refused or never arrived in most regions.
+// findShares returns when mail was degraded: a quorum kept having failures or delays, and it was not down. losing
+// is the part of that time that counts as downtime, because canaries were refused or never arrived in a quorum.
 //
 // Each lost canary counts for the time since the canary before it. So if a tenth of the mail is lost for 100 minutes,
 // about 10 count, although follow-ups come faster after a failure.
