@@ -144,7 +144,7 @@ func (s *scope) mayBeChance(b *blockage) bool {
 	for _, c := range b.failures {
 		counts[c.Region]++
 	}
-	shortest := s.quorum.Majority().Reached(func(region int) int { return counts[region] })
+	shortest := s.quorum.Reached(func(region int) int { return counts[region] })
 	if shortest >= max(certainRun, 2*certainRun/s.quorum.Size()) {
 		return false
 	}

@@ -100,7 +100,8 @@ func (v *Verdict) CanTellNow(path *roster.Path) int {
 	})
 }
 
-// IsBlindNow is like IsBlind, but counts the regions as CanTellNow does.
+// IsBlindNow is like IsBlind, but counts the regions as CanTellNow does. It is also true while their failures lack a
+// second network. Mail must not be called working then.
 func (v *Verdict) IsBlindNow(path *roster.Path) bool {
-	return !quorum.IsMajority(v.CanTellNow(path), v.N)
+	return !quorum.IsMajority(v.CanTellNow(path), v.N) || v.LacksSecondNetwork()
 }

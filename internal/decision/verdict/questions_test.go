@@ -73,6 +73,9 @@ var questions = map[string]func(judgement) string{
 	"counts": func(j judgement) string {
 		return fmt.Sprintf("%d down, %d up, %d abstaining, %d silent", j.Down, j.Up, j.Abstain, j.Silent)
 	},
+	"blind-now": func(j judgement) string {
+		return sayWhether(j.IsBlindNow(j.roster.Services[j.asked].Path), "blind now")
+	},
 	"can-tell": func(j judgement) string {
 		return fmt.Sprintf("%d can tell, %d right now", j.CanTell(), j.CanTellNow(j.roster.Services[j.asked].Path))
 	},

@@ -130,17 +130,11 @@ func (v *Verdict) ShortfallReason() string {
 	switch {
 	case v.IsBlind():
 		return fmt.Sprintf("too few can tell (%d of %d)", v.CanTell(), v.N)
+	case v.LacksSecondNetwork():
+		return "no region in another network can tell"
 	case v.State != Regional || !v.IsMajority((*Ballot).IsDown):
 		return ""
-	}
-
-	var networks []string
-	for _, b := range v.Ballots {
-		if b.IsDown() {
-			networks = append(networks, b.Region.FailureDomain())
-		}
-	}
-	if len(slices.Compact(networks)) == 1 {
+	case !v.IsQuorum((*Ballot).IsDown):
 		return "all in one failure domain"
 	}
 	return "not confirmed yet"
