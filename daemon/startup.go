@@ -78,7 +78,7 @@ func describeWait(r *roster.Roster, self roster.Node, peers []node.Peer) string 
 			}
 		}
 
-		if !rule.Majority().Agree(voting) {
+		if !rule.Agree(voting) {
 			return fmt.Sprintf("waiting for votes on %s from %s", s.Name, strings.Join(missing, ", "))
 		}
 	}

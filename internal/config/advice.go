@@ -311,9 +311,9 @@ func (c adviser) warnWeakQuorum(at string, voters []string) {
 		switch k := networks[network].Len(); {
 		case k > 1 && k == n:
 			c.warnf(at, "all %d regions are in one network, %s, so a fault there looks like an outage", n, network)
-		case k > 1 && !rule.Majority().Agree(rule.Voters()&^networks[network]):
-			c.warnf(at, "%d of %d regions are in the network %s. If it fails, the rest cannot reach the quorum of %d",
-				k, n, network, rule.Size())
+		case k > 1 && !rule.Agree(rule.Voters()&^networks[network]):
+			c.warnf(at, "%d of %d regions are in the network %s. If it fails, the rest cannot confirm an outage, "+
+				"which takes %d regions in two networks", k, n, network, rule.Size())
 		}
 	}
 }
