@@ -12,20 +12,22 @@ import (
 	"mailquorum/coordinator/records/store"
 	"mailquorum/internal/api"
 	"mailquorum/internal/cluster/node"
+	"mailquorum/internal/decision/verdict"
+	"mailquorum/internal/roster"
 	"mailquorum/internal/wording"
 )
 
-// sweeper resolves the alerts of coordinators that are gone, or have lost their state. It acts only
-// while it hears a quorum, and so knows what is true.
+// sweeper resolves the alerts of coordinators that are gone, or have lost their state. It acts only while it knows
+// what is true: it hears most regions, and they have no trouble that they cannot confirm.
 type sweeper struct {
 	cfg         *Config
 	node        *node.Node
 	decider     *decider
 	records     *records.Records
 	pipeline    *notify.Pipeline
-	checkQuorum func() error // returns nil while this coordinator hears a quorum of regions
+	checkQuorum func() error // returns nil while this coordinator hears most regions
 
-	heardSince   time.Time // since when this coordinator has heard a quorum without interruption
+	heardSince   time.Time // since when this coordinator has known what is true without interruption
 	missingSince time.Time // since when some other coordinator has been missing without interruption
 	resolveAt    time.Time // when unconfirmed alerts are resolved next, or zero if there is no need
 }
@@ -45,14 +47,14 @@ func newSweeper(c *Coordinator) *sweeper {
 	return s
 }
 
-// abandonedAfter is for how long a coordinator must hear a quorum, and an alert must lack an open incident, before the
-// coordinator resolves that alert.
+// abandonedAfter is for how long a coordinator must know what is true, and an alert must lack an open incident, before
+// the coordinator resolves that alert.
 const abandonedAfter = 10 * time.Minute
 
 // sweep is called once a minute.
 func (s *sweeper) sweep(ctx context.Context) {
 	now := time.Now()
-	if s.checkQuorum() != nil {
+	if s.checkQuorum() != nil || s.decider.hasUnconfirmedTrouble() {
 		s.heardSince = time.Time{}
 		return
 	}
@@ -63,6 +65,19 @@ func (s *sweeper) sweep(ctx context.Context) {
 	if wait := s.node.Timing.Scale(abandonedAfter); now.Sub(s.heardSince) >= wait {
 		s.resolveAbandoned(now, s.pipeline.UnresolvedAlerts(now.Add(-wait)))
 	}
+}
+
+// hasUnconfirmedTrouble reports whether some mail has an unconfirmed alert, or is about to get one, and no quorum is in
+// contact to judge it. All coordinators use the same key for that alert, so resolving a missing one's would end ours.
+func (d *decider) hasUnconfirmedTrouble() bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+
+	isHeard := func(*verdict.Ballot) bool { return true }
+	return slices.ContainsFunc(d.Node.Roster.Services, func(s roster.Service) bool {
+		m := d.providers[s.Provider].machine
+		return m.IsUnconfirmed(s.Name) || m.HasUnconfirmedAlert() && !m.Verdict(s.Name).IsQuorum(isHeard)
+	})
 }
 
 // skipRecordedEpochs keeps new incidents from taking the names of those that were copied from other histories.

@@ -204,10 +204,14 @@ func (d *decider) isAnyUp(services []string) bool {
 	return slices.ContainsFunc(services, func(s string) bool { return d.states.current[s].State == api.Up })
 }
 
-// cannotTestAny reports whether too few regions can test one of the services.
+// cannotTestAny reports whether too few regions can test one of the services, or confirm its failures.
 func (d *decider) cannotTestAny(services []string) bool {
 	return slices.ContainsFunc(services, func(name string) bool {
 		s, exists := d.Node.Roster.Service(name)
-		return exists && d.deliveryVerdict(s).IsBlind()
+		if !exists {
+			return false
+		}
+		v := d.deliveryVerdict(s)
+		return v.IsBlind() || v.LacksSecondNetwork()
 	})
 }

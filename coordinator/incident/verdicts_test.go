@@ -123,7 +123,7 @@ func (f *flow) judge(ro *roster.Roster, column int, mark byte, tried []string) *
 	v.Arrived, v.Latest, v.Share, v.Blockages = f.arrived, f.latest, f.share, slices.Clone(f.blockages)
 	v.IsInDoubt, v.AwaitsMail = mark == 'd', mark == 'w'
 	if b := v.Blockage(); b != nil {
-		b.IsCurrent = v.Down >= v.Q
+		b.IsCurrent = v.IsQuorum((*verdict.Ballot).IsDown)
 	} else if mark == 'b' {
 		b = &v.Blockages[len(v.Blockages)-1]
 		b.Backlog = b.Ended.Add(10 * time.Minute)

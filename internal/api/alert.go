@@ -30,7 +30,7 @@ type AlertID struct {
 // Key returns the key by which destinations merge the alert's events:
 // "mailquorum/CLUSTER/[alert-2/]SUBJECT/EPOCH". It counts alerts from 1, as people do.
 //
-// Alerts of SubjectUnconfirmed have no EPOCH. Their sender is cut off, so the others must be able to
+// Alerts of SubjectUnconfirmed have no EPOCH. Their sender may be cut off, so the others must be able to
 // resolve them without knowing it.
 func (a AlertID) Key() string {
 	key := "mailquorum/" + a.Cluster + "/"
