@@ -8,8 +8,8 @@ export GOFLAGS := $(filter-out -trimpath,$(shell $(GO) env GOFLAGS 2>/dev/null))
 # Property tests use a fixed seed, so that results repeat; `make search` uses new seeds.
 export RAPID_SEED ?= 1
 
-.PHONY: help go-version build package demo test stories race lint integration integration-install release-check cluster healthy-month race-all \
-	exim postgres prometheus oauth partitions truth-table timing resolvers turns filters imap-proxy postgrey powershell packaging vulnerabilities browser soak crash powercut bench bench-crowd bench-mesh bench-real fuzz search planted sim examples clean
+.PHONY: help go-version build package demo test stories promises race lint integration integration-install release-check cluster healthy-month race-all \
+	exim postgres prometheus oauth partitions truth-table timing resolvers turns filters imap-proxy postgrey powershell packaging vulnerabilities browser soak crash powercut bench bench-crowd bench-mesh bench-real fuzz search planted mutants sim examples clean
 
 help: ## list the targets
 	@awk -F':.*## ' '/^[a-z-]+:.*## / {printf "  %-14s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -44,6 +44,10 @@ test: go-version ## run all unit tests; needs only Go
 STORIES = ./tests/scenario ./tests/sim
 stories: ## play all stories of the decision with three seeds each, and a few trials of each of its targets; needs only Go
 	$(GO) test -vet=off -timeout 20m $(STORIES)
+
+# make stories checks the other promises, in the simulator.
+promises: ## play a short day on a whole cluster for each of the promises 6, 7, 8 and 10; needs only Go
+	$(GO) test -vet=off -timeout 20m -run '^TestSavedDays$$/^promise-' ./tests/cluster
 
 # The packages with the most goroutines. The gate runs their tests here instead of in make test, so one
 # whose tests depend on the build tag race is left to make test.
@@ -231,6 +235,11 @@ search: ## run each property test with CHECKS (3000) new random cases, and each 
 
 planted: ## plant serious bugs one at a time, and check that the tests catch each
 	$(GO) run ./tests/planted
+
+MUTANTS ?= 50
+DECISION = $(addprefix ./internal/decision/,quorum verdict blame excuse) ./coordinator/incident ./coordinator/records/downtime
+mutants: ## plant MUTANTS (50) random bugs in each package of the decision, and print how many its own tests catch; SEED=N draws others
+	RAPID_CHECKS=30 RAPID_SHRINKTIME=1ms $(GO) run ./tests/planted -mutants $(MUTANTS) -seed $(or $(SEED),1) $(DECISION)
 
 SIM ?= -days 730 -trials 200
 sim: ## measure the decision in the simulator, and write docs/decision.md (several hours of CPU; SIM='-trials 20 -days 30' is quicker)

@@ -12,7 +12,7 @@ permissions:
 jobs:
   gate:
     runs-on: ubuntu-24.04
-    timeout-minutes: 40
+    timeout-minutes: 60
     container:
       image: golang:1.26.8-bookworm # the gate needs Debian and root
       options: --privileged --init # its tests make network namespaces and mounts
