@@ -77,10 +77,7 @@ func Name(path *roster.Path, flows []Flow, mx MX) []roster.ProviderSet {
 	bySymptom := map[Symptom][]roster.ProviderSet{}
 	var certain []roster.ProviderSet // the suspects of the failures that leave no doubt about their place
 	for i, f := range flows {
-		suspects[i] = d.suspect(f)
-		if f.IsPortOpen {
-			suspects[i] &^= path.OfKind(roster.Monitor)
-		}
+		suspects[i] = d.suspect(f) &^ d.provenHosts(f)
 		if f.Symptom == Refused || f.Symptom == Absent || f.Symptom == LoginRefused || f.Symptom == TenantBlocked {
 			bySymptom[f.Symptom] = append(bySymptom[f.Symptom], suspects[i])
 		} else if suspects[i] != 0 {
@@ -144,6 +141,14 @@ func (d domain) dns() roster.ProviderSet { return d.OfKind(roster.DNS) }
 
 func (d domain) isInbound(f Flow) bool { return d.Providers[f.Crosses[0]].Kind == roster.Outside }
 
+// provenHosts returns the monitor's own hosts if a flow has found their port open, which rules them out.
+func (d domain) provenHosts(f Flow) roster.ProviderSet {
+	if f.IsPortOpen {
+		return d.OfKind(roster.Monitor)
+	}
+	return 0
+}
+
 // together is the time within which two flows must have begun to fail, to be taken for one fault.
 const together = 5 * time.Minute
 
@@ -198,7 +203,7 @@ func (d domain) suspect(f Flow) roster.ProviderSet {
 		}
 		return suspects | d.uncleared(f)&d.dns()
 	case Absent:
-		if suspects := d.uncleared(f); suspects != 0 {
+		if suspects := d.uncleared(f) &^ d.provenHosts(f); suspects != 0 {
 			return suspects
 		}
 		return crossed &^ d.dns() // other mail passes every part, so any provider but the DNS may be stopping some mail
