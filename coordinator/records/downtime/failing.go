@@ -231,7 +231,7 @@ func (m *mail) hasStopped(p period) bool {
 			waited = c.latency
 		}
 		isRefused := !c.Outcome.HasArrived() && !c.Outcome.Open()
-		if c.HasFailed && (isRefused || waited > m.scale(maxSlow)) {
+		if c.HasFailed && !c.isLocal && (isRefused || waited > m.scale(maxSlow)) {
 			stopped++
 		}
 	}
