@@ -12,7 +12,7 @@ type bug struct {
 	run      string // go test -run
 }
 
-var bugs = slices.Concat(promiseBugs, gateBugs(), ruleBugs(), troubleBugs, endsBugs, quickBugs, otherBugs)
+var bugs = slices.Concat(promiseBugs, gateBugs(), ruleBugs(), decisionBugs, troubleBugs, endsBugs, quickBugs, otherBugs)
 
 var otherBugs = []bug{
 	{
