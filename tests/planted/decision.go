@@ -4,7 +4,7 @@ import "path"
 
 // decisionBugs are small mistakes in the decision's rules. The tests of the same package must catch each.
 var decisionBugs = []bug{
-	inDecision("a quorum may lie in one network", "quorum/quorum.go", " && regions&^r.dominant != 0", ""),
+	inDecision("a quorum may lie in one network", "quorum/quorum.go", " && !r.AreConfined(regions)", ""),
 	inDecision("a region that is still joining votes", "quorum/quorum.go", "!r.IsJoining(r.Regions[region].Name)", "true"),
 	inDecision("the first region dates what a quorum saw", "quorum/quorum.go", "return value(region)", "return value(order[0])"),
 	inDecision("the first region's arrival dates the end of a blockage", "verdict/blockage.go",

@@ -10,7 +10,7 @@ var rules = []rule{
 	{"a blockage needs a quorum", "two-of-five-fail",
 		"internal/decision/quorum/quorum.go", "return voters/2 + 1", "return 1"},
 	{"a quorum spans two networks", "local-one-transit",
-		"internal/decision/quorum/quorum.go", "regions&^r.dominant != 0", "true"},
+		"internal/decision/quorum/quorum.go", "!r.AreConfined(regions)", "true"},
 	{"one refused password is no outage", "password-expires",
 		"internal/decision/verdict/blockage.go", "s.quorum.Agree(all) && s.spansLogins(all)", "s.quorum.Agree(all)"},
 	{"one region hides no blockage", "liar-flaps",

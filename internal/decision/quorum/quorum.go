@@ -96,6 +96,12 @@ func (r Rule) Majority() Rule {
 // not all. If not, the rule gives the same answers as its Majority.
 func (r Rule) HasDominantNetwork() bool { return r.dominant != 0 }
 
+// AreConfined reports whether these regions lack a second network: there is a dominant one, and none of them is a voter
+// outside it. More regions of that network would not make them a quorum.
+func (r Rule) AreConfined(regions roster.Set) bool {
+	return r.HasDominantNetwork() && regions&r.voters&^r.dominant == 0
+}
+
 // Voters returns the regions that have a vote.
 func (r Rule) Voters() roster.Set { return r.voters }
 
@@ -121,8 +127,7 @@ func (r Rule) Size() int { return Size(r.voters.Len()) }
 
 // Agree reports whether these regions are a quorum. It ignores those that have no vote.
 func (r Rule) Agree(regions roster.Set) bool {
-	regions &= r.voters
-	return IsMajority(regions.Len(), r.voters.Len()) && regions&^r.dominant != 0
+	return IsMajority((regions&r.voters).Len(), r.voters.Len()) && !r.AreConfined(regions)
 }
 
 // Since takes the time at which each voter first saw something, or zero if it has not. It returns the time by which a

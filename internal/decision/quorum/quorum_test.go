@@ -16,9 +16,9 @@ import (
 //
 //	a  ..xx  network=aws
 //
-// The line has the region's name, and a character for each minute from minute 1 on: x if the region saw something, such
+// The line has the region's name, and a character for each minute from minute 0 on: x if the region saw something, such
 // as a failure, and a dot if not. Then may come its network, "joining", or "unlisted" if it does not test the service.
-// With the argument "majority", the question goes to the rule for good news.
+// With the argument "majority", the question goes to the rule for good news, so x is then an arrival.
 func TestRules(t *testing.T) {
 	datadriven.Walk(t, "testdata", func(t *testing.T, path string) { datadriven.RunTest(t, path, answerCase) })
 }
@@ -30,17 +30,21 @@ func answerCase(t *testing.T, d *datadriven.TestData) string {
 		rule = rule.Majority()
 	}
 
+	var seeing roster.Set
+	for region, line := range marks {
+		if strings.Contains(line, "x") {
+			seeing |= 1 << region
+		}
+	}
+
+	words := map[bool]string{true: "yes", false: "no"}
 	switch d.Cmd {
 	case "voters":
 		return fmt.Sprintf("%d of %s", rule.Size(), cmp.Or(strings.Join(rule.Names(), " "), "nobody"))
 	case "agree":
-		var seeing roster.Set
-		for region, line := range marks {
-			if strings.Contains(line, "x") {
-				seeing |= 1 << region
-			}
-		}
-		return map[bool]string{true: "yes", false: "no"}[rule.Agree(seeing)]
+		return words[rule.Agree(seeing)]
+	case "confined":
+		return words[rule.AreConfined(seeing)]
 	case "since":
 		return formatMinute(rule.Since(func(region int) time.Time { return timeOf(strings.Index(marks[region], "x")) }))
 	case "until":
@@ -87,7 +91,7 @@ func formatMinute(t time.Time) string {
 	if t.IsZero() {
 		return "never"
 	}
-	return fmt.Sprint("minute ", t.Minute())
+	return fmt.Sprint("minute ", t.Minute()-1)
 }
 
 func TestAllRegionsVoteUnlessTheServiceListsSome(t *testing.T) {
