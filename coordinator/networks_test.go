@@ -27,7 +27,7 @@ func TestWhatACoordinatorKnowsFromOneNetwork(t *testing.T) {
 		}{
 			{"mail arrives", works, time.Minute, api.Up, false, false},
 			{"mail fails", vote.Refused, time.Minute, api.NotConfirmed, true, true},
-			{"that has alerted", vote.Refused, 10 * time.Minute, api.Blind, true, true},
+			{"that has alerted", vote.Refused, 10 * time.Minute, api.NotConfirmed, true, true},
 			{"mail has just recovered", works, 10 * time.Second, api.Up, false, true},
 			{"the alert is resolved", works, 2 * time.Minute, api.Up, false, false},
 		} {

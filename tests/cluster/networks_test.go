@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"mailquorum/coordinator/incident"
 	"mailquorum/internal/api"
 	"mailquorum/tests/fake/mailsim"
 )
@@ -60,6 +61,7 @@ func cutThirdRegionFromServers(b *bubble) {
 // The two regions of one network cannot confirm an outage, but somebody must hear of it. The stop lasts beyond the
 // hourly attempt to resolve the alerts of the missing host, which have the same key.
 func TestAStopThatOnlyOneNetworkCanSeeWakesSomebody(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	holdInbound := setGateway(mailsim.Hold, mailsim.In)
 	for name, c := range map[string]struct {
@@ -73,7 +75,8 @@ func TestAStopThatOnlyOneNetworkCanSeeWakesSomebody(t *testing.T) {
 		"eight domains":         {CustomersFile(8), CustomerDomain(3) + "-inbound", stopThirdRegion, holdInbound},
 	} {
 		t.Run(name, func(t *testing.T) {
-			inBubble(t, withTwoInOneNetwork(c.file)+contracts, func(b *bubble) {
+			inWorld(t, withTwoInOneNetwork(c.file)+contracts, func(b *bubble) {
+				b.must(b.StartCluster(b.Context())) // of eight domains, some wait for their first turn
 				time.Sleep(15 * time.Minute)
 				unknownAtFirst := b.wantNoClaim()[c.service].Unknown
 				c.lose(b)
@@ -90,7 +93,7 @@ func TestAStopThatOnlyOneNetworkCanSeeWakesSomebody(t *testing.T) {
 				b.awaitAlerts(18*time.Minute, b.Pager, api.SubjectUnconfirmed, 1, open)
 				time.Sleep(time.Until(repair))
 				b.awaitAlerts(0, b.Pager, api.SubjectUnconfirmed, 1, open)
-				b.within(0, "the monitor says that it cannot tell", b.state(api.Blind, c.service))
+				b.within(0, "the monitor says that it cannot tell", b.state(api.NotConfirmed, c.service))
 
 				b.Gateway.Release()
 				b.awaitAlerts(15*time.Minute, b.Pager, api.SubjectUnconfirmed, 1, resolved)
@@ -104,6 +107,43 @@ func TestAStopThatOnlyOneNetworkCanSeeWakesSomebody(t *testing.T) {
 			})
 		})
 	}
+}
+
+// The first stop spends follow-ups, and the reboot interrupts both regions' failures.
+func TestOneNetworksAlertOutlastsARebootAndComesAgainInTime(t *testing.T) {
+	inBubble(t, withTwoInOneNetwork(File), func(b *bubble) {
+		time.Sleep(12 * time.Minute)
+		stopThirdRegion(b)
+		time.Sleep(3 * time.Minute)
+		b.Gateway.Set(mailsim.Hold, mailsim.In)
+		time.Sleep(20 * time.Minute)
+		b.reboot("us-east", time.Minute)
+		time.Sleep(20 * time.Minute)
+		b.awaitAlerts(0, b.Pager, api.SubjectUnconfirmed, 1, open)
+
+		b.Gateway.Release()
+		time.Sleep(12 * time.Minute)
+		b.oneOfEach(b.Pager)
+		refuseInbound(b)
+		b.awaitAlerts(16*time.Minute, b.Pager, api.SubjectUnconfirmed, 2, open)
+	})
+}
+
+// A host without contact to the others abstains, so it has no vote to show that its mail arrives again.
+func TestBothNetworksEndTheirUnconfirmedAlertsWhileTheyAreCutApart(t *testing.T) {
+	inBubble(t, withTwoInOneNetwork(File), func(b *bubble) {
+		b.cutFromPeers("ap-south", true)
+		time.Sleep(3 * time.Minute)
+		refuseInbound(b)
+		time.Sleep(20 * time.Minute)
+		b.Gateway.Release()
+		time.Sleep(12 * time.Minute)
+
+		b.oneOfEach(b.Pager)
+		if closed := b.of(incident.TransitionClosed, api.SubjectUnconfirmed); len(closed) != 3 {
+			b.Errorf("%d hosts have closed their incident, want all three", len(closed))
+		}
+	})
 }
 
 // An outage that two networks have confirmed is downtime, and one network is enough to end it.
