@@ -46,12 +46,6 @@ func (b *bubble) waitUnevenly(d time.Duration, random *rand.Rand, each func()) {
 	}
 }
 
-func (b *bubble) reboot(region string, length time.Duration) {
-	b.must(b.Hosts[region].Stop())
-	time.Sleep(length)
-	b.Hosts[region].Start()
-}
-
 // pageFigures is what the status page has said of inbound mail at some time, by the title of the table's column.
 type pageFigures struct {
 	at      time.Time

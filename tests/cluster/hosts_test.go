@@ -323,3 +323,9 @@ func TestADomainHasItsOwnFor(t *testing.T) {
 		})
 	}
 }
+
+func (b *bubble) reboot(region string, length time.Duration) {
+	b.must(b.Hosts[region].Stop())
+	time.Sleep(length)
+	b.Hosts[region].Start()
+}
