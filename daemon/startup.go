@@ -4,12 +4,10 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"slices"
 	"strings"
 	"time"
 
 	"mailquorum/internal/cluster/node"
-	"mailquorum/internal/cluster/wire"
 	"mailquorum/internal/decision/quorum"
 	"mailquorum/internal/decision/vote"
 	"mailquorum/internal/roster"
@@ -69,7 +67,7 @@ func describeWait(r *roster.Roster, self roster.Node, peers []node.Peer) string 
 				missing = append(missing, g.Name+" ("+cmp.Or(p.LinkError, "not heard yet")+")")
 			case v.Opinion == vote.Abstain:
 				missing = append(missing, g.Name+" ("+v.Reason.String()+")")
-			case v.Reason == vote.Starting && slices.ContainsFunc(p.Report.Votes, isUpLike(r, s)): // it waits for its turn
+			case p.Report.OnlyAwaitsTurn(r, i):
 				voting |= 1 << region
 			case v.Opinion == vote.Unsettled:
 				missing = append(missing, g.Name+" (its first test message has not arrived yet)")
@@ -83,15 +81,4 @@ func describeWait(r *roster.Roster, self roster.Node, peers []node.Peer) string 
 		}
 	}
 	return ""
-}
-
-// isUpLike returns a test for the up votes on other domains of a service's provider and direction.
-func isUpLike(r *roster.Roster, s roster.Service) func(wire.Vote) bool {
-	return func(v wire.Vote) bool {
-		if v.Opinion != vote.Up || int(v.Service) >= len(r.Services) {
-			return false
-		}
-		other := r.Services[v.Service]
-		return s.Path != nil && other.Path != nil && other.Provider == s.Provider && other.Path.Direction == s.Path.Direction
-	}
 }

@@ -246,29 +246,17 @@ func stageOf(now time.Time, n roster.Node) Stage {
 }
 
 // findUnproven says on which service an agent does not vote up yet, or returns "". A domain that waits
-// for its first turn is proven by another domain of its provider.
+// for its first turn is proven by the same direction of any other domain.
 func findUnproven(r *roster.Roster, n roster.Node, report wire.NodeState) string {
 	if !n.IsAgent() {
 		return ""
 	}
 
-	type flow struct {
-		provider  string
-		direction roster.Direction
-	}
-	works := map[flow]bool{}
-	for i, s := range r.Services {
-		if v, _ := report.FindVote(i); s.Path != nil && v.Opinion == vote.Up {
-			works[flow{s.Provider, s.Path.Direction}] = true
-		}
-	}
-
 	for i, s := range r.Services {
 		v, _ := report.FindVote(i)
 		watches := len(s.Regions) == 0 || slices.Contains(s.Regions, n.Region)
-		isVouchedFor := v.Reason == vote.Starting && s.Path != nil && works[flow{s.Provider, s.Path.Direction}]
 		switch {
-		case !watches || v.Opinion == vote.Up || isVouchedFor:
+		case !watches || v.Opinion == vote.Up || report.OnlyAwaitsTurn(r, i):
 		case v.Opinion == vote.Abstain:
 			return fmt.Sprintf("it cannot test %s (%s): run `mailquorum check` there", s.Name, v.Reason)
 		default:

@@ -19,3 +19,31 @@ func TestARegionThatAbstainsIsNotToldThatItsMailFails(t *testing.T) {
 		}
 	}
 }
+
+func TestANewRegionNeedsOneArrivalInEachDirection(t *testing.T) {
+	r := &roster.Roster{}
+	for _, provider := range []string{"a", "b"} {
+		for _, direction := range []roster.Direction{roster.Inbound, roster.Outbound} {
+			name := provider + "-" + string(direction)
+			r.Services = append(r.Services, roster.Service{Name: name, Provider: provider, Path: &roster.Path{Direction: direction}})
+		}
+	}
+
+	up, waiting, underWay := wire.Vote{Opinion: vote.Up}, wire.Vote{Reason: vote.Starting}, wire.Vote{Reason: vote.NoData}
+	for name, c := range map[string]struct {
+		votes    []wire.Vote
+		unproven string
+	}{
+		"another provider's domain waits": {[]wire.Vote{up, up, waiting, waiting}, ""},
+		"no outbound mail has arrived":    {[]wire.Vote{up, waiting, up, waiting}, "a-outbound"},
+		"a first message is under way":    {[]wire.Vote{up, up, underWay, waiting}, "b-inbound"},
+	} {
+		for i := range c.votes {
+			c.votes[i].Service = uint16(i)
+		}
+		got := findUnproven(r, roster.Node{Role: roster.Agent}, wire.NodeState{Votes: c.votes})
+		if !strings.Contains(got, c.unproven) || (got == "") != (c.unproven == "") {
+			t.Errorf("%s: %q, want a doubt about %q", name, got, c.unproven)
+		}
+	}
+}

@@ -96,15 +96,17 @@ func (n *Node) Judge() *verdict.Result {
 		log.Prune(now.Add(-n.Timing.Window))
 	}
 
-	n.result = n.judge.Judge(now, log, readRegionStates(now, n.board, n.exchange), n.settingUp)
+	n.regions = readRegionStates(now, n.board, n.exchange, n.regions)
+	n.result = n.judge.Judge(now, log, n.regions, n.settingUp)
 	n.judged = now
 	n.isStale = false
 	return n.result
 }
 
 // readRegionStates returns the Report of each region, in roster order. A region is fresh if its newest report
-// is younger than Timing.Fresh, and the exchange has had all its observations within that time.
-func readRegionStates(now time.Time, b *wire.Board, x *wire.Exchange) []verdict.RegionState {
+// is younger than Timing.Fresh, and the exchange has had all its observations within that time. last is its
+// previous result, or nil.
+func readRegionStates(now time.Time, b *wire.Board, x *wire.Exchange, last []verdict.RegionState) []verdict.RegionState {
 	r := b.Roster()
 	fresh := r.Timing.WithDefaults().Fresh
 	states := make([]verdict.RegionState, len(r.Regions))
@@ -121,11 +123,15 @@ func readRegionStates(now time.Time, b *wire.Board, x *wire.Exchange) []verdict.
 		}
 		states[i] = verdict.RegionState{
 			Fresh:         true,
+			FreshSince:    now,
 			Abstains:      e.State.Abstains,
 			AbstainsSince: e.State.AbstentionTime(),
 			MX:            e.State.MX,
 			Faults:        e.State.Faults,
 			Changes:       e.State.ChangesByService(),
+		}
+		if last != nil && last[i].Fresh {
+			states[i].FreshSince = last[i].FreshSince
 		}
 	}
 	return states

@@ -119,7 +119,8 @@ type Node struct {
 	judged     time.Time
 	isStale    bool // a report with urgent news has come since then
 	pruned     time.Time
-	settingUp  []int // the services that Setups lists; a change replaces the slice
+	regions    []verdict.RegionState // those of the last judgement
+	settingUp  []int                 // the services that Setups lists; a change replaces the slice
 	retained   wire.RetainedMessages
 	refusals   refusals
 	boot, seq  uint64 // of its newest report

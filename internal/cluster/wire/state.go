@@ -197,6 +197,22 @@ func (r *NodeState) FindVote(service int) (Vote, bool) {
 	return r.Votes[i], true
 }
 
+// OnlyAwaitsTurn reports whether the sender has no result yet for the service at that index of the roster, while its
+// mail in the same direction has arrived for another domain.
+func (r *NodeState) OnlyAwaitsTurn(ro *roster.Roster, service int) bool {
+	path := ro.Services[service].Path
+	if v, _ := r.FindVote(service); v.Reason != vote.Starting || path == nil {
+		return false
+	}
+
+	for i, other := range ro.Services {
+		if v, _ := r.FindVote(i); v.Opinion == vote.Up && other.Path != nil && other.Path.Direction == path.Direction {
+			return true
+		}
+	}
+	return false
+}
+
 func compareVotes(a, b Vote) int { return cmp.Compare(a.Service, b.Service) }
 
 // Seal puts the votes in order and signs the report of a node.

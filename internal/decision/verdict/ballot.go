@@ -67,7 +67,23 @@ func (rv *regionView) ballot(now time.Time, whole *scope) Ballot {
 		b.Vote = vote.Vote{Opinion: vote.Abstain, Reason: state.Abstains, Since: state.AbstainsSince, Arrived: b.Vote.Arrived}
 		b.IsVouched = false
 	}
+
+	b.IsWaiting = b.Vote.Reason == vote.Starting && rv.awaitsFirstTurn(now)
 	return b
+}
+
+// awaitsFirstTurn reports whether the region has sent no canary yet, and none is overdue by its schedule.
+func (rv *regionView) awaitsFirstTurn(now time.Time) bool {
+	s := rv.scope
+	hasSent := func(route int) bool { return !s.regions[rv.region].lanes[route].sent.IsZero() }
+	return !slices.ContainsFunc(s.routes.Members(), hasSent) && now.Sub(s.states[rv.region].FreshSince) <= s.maxResultGap()
+}
+
+// maxResultGap returns the longest time for which a healthy region can be without a new result. That is two of its
+// turns, since it may restart just at one of them, and the deadline.
+func (s *scope) maxResultGap() time.Duration {
+	turn := s.model.Interval * time.Duration(s.senders.Len())
+	return 2*turn + s.timing.Deadline
 }
 
 // addNewestFailures sets a ballot's FailingSince and Obstacle, by the region's newest result on each route.
@@ -196,8 +212,7 @@ func (rv *regionView) describeOwn(failures []*sample, service int) vote.Vote {
 func (rv *regionView) standingResult(now time.Time) vote.Vote {
 	s := rv.scope
 	r := &s.regions[rv.region]
-	turn := s.model.Interval * time.Duration(s.senders.Len())
-	stands := 2*turn + s.timing.Deadline
+	stands := s.maxResultGap()
 
 	v := vote.Vote{Reason: vote.Starting}
 	for _, route := range s.routes.Members() {

@@ -73,6 +73,7 @@ var questions = map[string]func(judgement) string{
 	"counts": func(j judgement) string {
 		return fmt.Sprintf("%d down, %d up, %d abstaining, %d silent", j.Down, j.Up, j.Abstain, j.Silent)
 	},
+	"first-turns": func(j judgement) string { return sayWhether(j.AwaitsFirstTurns(), "only waiting") },
 	"blind-now": func(j judgement) string {
 		return sayWhether(j.IsBlindNow(j.roster.Services[j.asked].Path), "blind now")
 	},
@@ -123,7 +124,7 @@ func askEachRegion(format func(Ballot) string) func(judgement) string {
 
 func formatVote(b Ballot) string {
 	return joinParts(b.Vote.Opinion.String(), b.Vote.Reason.String()+formatTime(" since ", b.Vote.Since),
-		formatNames("route ", b.Vote.Routes), sayIf(b.IsVouched, "vouched for"))
+		formatNames("route ", b.Vote.Routes), sayIf(b.IsVouched, "vouched for"), sayIf(b.IsWaiting, "waiting"))
 }
 
 func formatAccount(b Ballot) string {

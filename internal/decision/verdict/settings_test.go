@@ -96,7 +96,7 @@ func (d *drawing) applySetting(key string, values []string) {
 		if d.urgency = value; !slices.Contains(urgencyNames, value) {
 			d.text.Fatalf(d.t, "unknown urgency %q", value)
 		}
-	case "silent", "joining", "network", "senders", "own-password", "abstains", "fault", "mx", "new-mx":
+	case "silent", "joining", "network", "senders", "own-password", "abstains", "fault", "mx", "new-mx", "contact":
 		for _, region := range d.parseIndexes(value, letters) {
 			d.configureRegion(region, key, values)
 		}
@@ -118,6 +118,8 @@ func (d *drawing) configureRegion(region int, key string, values []string) {
 	switch key {
 	case "silent": // silent=ab: they are out of contact
 		state.Fresh = false
+	case "contact": // contact=(ab, since, 2m): they came into contact only then, and not long ago
+		state.FreshSince = since
 	case "joining": // joining=a: it sends canaries, but has no vote yet
 		d.roster.Nodes[d.roster.AgentIndex(name)].Joining = true
 	case "network": // network=ab: they share one

@@ -100,7 +100,7 @@ func (b *Ballot) row(now time.Time) vote.Row {
 		return note("–", "abstains", b.abstentionText(), age)
 	case b.Vote.IsSuspicious():
 		return failure("?")
-	case b.IsVouched:
+	case b.IsVouched, b.IsWaiting:
 		return note("·", "waiting", "this domain has not had its turn yet", "")
 	case b.Vote.Reason == vote.Starting:
 		return note("·", "starting", "its first test message is under way", "")
