@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -24,7 +25,7 @@ func (r chatRoom) Name() string                             { return r.name }
 func (r chatRoom) Send(context.Context, notify.Event) error { return r.answer }
 func (chatRoom) IsChatRoom() bool                           { return true }
 
-// idlePipeline is a pipeline that does not run, so that only the test adds receipts.
+// idlePipeline is a pipeline that does not run by itself, so that the test can add the receipts.
 type idlePipeline struct {
 	*notify.Pipeline
 	store    *store.Store
@@ -37,15 +38,20 @@ func newIdlePipeline(t *testing.T, coordinators int, routes ...notify.Route) *id
 	r := wiretest.NewRoster(nil, []string{"a", "b", "c"}[:coordinators]...)
 	p := &idlePipeline{store: store.NewInMemory()}
 
+	var mu sync.Mutex // attempts run concurrently
 	var err error
 	p.Pipeline, err = notify.New(notify.Config{
-		Self:    "coordinator-a",
-		Roster:  r,
-		Store:   p.store,
-		Routes:  routes,
-		Needed:  func(notify.Event) notify.Need { return notify.Send },
-		Seal:    func(body []byte) []byte { return body },
-		Gossip:  func([]byte) { p.gossiped++ },
+		Self:   "coordinator-a",
+		Roster: r,
+		Store:  p.store,
+		Routes: routes,
+		Needed: func(notify.Event) notify.Need { return notify.Send },
+		Seal:   func(body []byte) []byte { return body },
+		Gossip: func([]byte) {
+			mu.Lock()
+			defer mu.Unlock()
+			p.gossiped++
+		},
 		Observe: func(to, action, result string) { p.observed = to + " " + action + " " + result },
 	})
 	if err != nil {

@@ -30,13 +30,16 @@ func (p *Pipeline) ListWaitingAlerts(now time.Time) (waiting []api.WaitingAlert)
 			if since.IsZero() || !firstAccepted(receipts, d.to).IsZero() || !p.ledger.isMissing(d) || p.checkNeeded(d) != Send {
 				continue
 			}
-			waiting = append(waiting, api.WaitingAlert{
+			alert := api.WaitingAlert{
 				Incident:    j.event.Incident,
 				Destination: d.to.Name(),
 				Answer:      answer,
 				Since:       since.UTC(),
 				IsUnheard:   firstAccepted(receipts, nil).IsZero(),
-			})
+			}
+			if !slices.Contains(waiting, alert) { // a stand-in has several deliveries
+				waiting = append(waiting, alert)
+			}
 		}
 	}
 	return waiting

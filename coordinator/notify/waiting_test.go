@@ -1,10 +1,13 @@
 package notify_test
 
 import (
+	"context"
+	"errors"
 	"net/http"
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"mailquorum/coordinator/notify"
@@ -68,4 +71,23 @@ func TestOnlyARealAlertWaitsAndSinceItsFirstFailure(t *testing.T) {
 	if got := p.ListWaitingAlerts(atMinute(6)); !slices.Equal(got, waiting) {
 		t.Errorf("waiting alerts = %+v, want %+v", got, waiting)
 	}
+}
+
+func TestASharedStandInWaitsAndIsRetriedLikeAnyDestination(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		refusal := &notify.Error{Permanent: true, Rejected: true, Err: errors.New("gone")}
+		standIn := chatRoom{"stand-in", refusal}
+		p := newIdlePipeline(t, 1,
+			notify.Route{To: chatRoom{"a", refusal}, StandIn: standIn},
+			notify.Route{To: chatRoom{"b", refusal}, StandIn: standIn})
+		p.store.Note(store.Change{Jobs: []store.Job{notify.TriggerJob(time.Now(), event(alertID(1)))}})
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		p.Run(ctx)
+
+		want(t, "waiting alerts", len(p.ListWaitingAlerts(time.Now())), 3)
+		for _, r := range p.store.AllReceipts() {
+			want(t, "attempts at "+r.Destination, r.Attempt, 1)
+		}
+	})
 }
