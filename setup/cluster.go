@@ -423,8 +423,11 @@ func countHeard(states []RegionState) (n int) {
 
 // findBrokenLinks has each coordinator call the others, and says what is wrong for each of the regions.
 // It ignores other coordinators that do not answer, because their hosts may be lost.
+//
+// It offers the newest version too. A coordinator that has missed it refuses the new hosts' keys, so they cannot
+// pass it on.
 func (c *cluster) findBrokenLinks(ctx context.Context, regions []string) map[string]string {
-	answers, _ := c.callAll(ctx, false, true)
+	answers, _ := c.callAll(ctx, true, true)
 	byName := map[string]*answer{}
 	for _, n := range c.newest.Roster.Nodes {
 		for _, a := range answers {

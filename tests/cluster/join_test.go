@@ -258,7 +258,7 @@ func TestARevokedInvitationAdmitsNobody(t *testing.T) {
 func TestAJoinerIsAdmittedIfCallsFailOnlyAtFirst(t *testing.T) {
 	inBubble(t, smallFile, func(b *bubble) {
 		h := b.joinNewHost("sa-east", b.invite(`  sa-east: {address: sa-east.monitor.test, mesh_listen: ":7000"}`+"\n"))
-		forwarding := time.AfterFunc(15*time.Second, func() { b.forwardPort(h, ":7946", ":7000") })
+		forwarding := time.AfterFunc(15*time.Second, func() { b.forwardPort(h, ":7946", h.Name+":7000") })
 		defer forwarding.Stop()
 
 		b.apply()
@@ -266,7 +266,49 @@ func TestAJoinerIsAdmittedIfCallsFailOnlyAtFirst(t *testing.T) {
 	})
 }
 
-// forwardPort passes the connections to one port of a host on to another, until the test ends.
+// The only member is away while the joiners get the version with their own keys. It then refuses those keys, so only
+// apply can bring it that version. A port that opens late keeps apply checking the links until the member is back.
+func TestAMemberThatMissedTheJoinersKeysGetsThemFromApply(t *testing.T) {
+	skipIfShort(t)
+	alone, _, _ := strings.Cut(smallFile, "regions:")
+	file := edited(smallFile, "ap-south.monitor.test", `ap-south.monitor.test, mesh_listen: ":7000"`)
+	inWorld(t, file, func(b *bubble) {
+		first := b.NewHost("eu-west")
+		b.Hosts["eu-west"] = first
+		b.must(first.WriteConfig(alone))
+		first.Start()
+		b.awaitAllUp()
+
+		b.must(first.WriteConfig(file))
+		b.must(b.StartHosts(b.Context(), first))
+		time.Sleep(10 * time.Second)
+		b.must(first.Stop())
+		late := b.Hosts["ap-south"]
+		back := time.AfterFunc(25*time.Second, func() {
+			first.Start()
+			time.Sleep(2 * time.Second)
+			b.forwardPort(late, ":7946", late.Name+":7000")
+		})
+		defer back.Stop()
+
+		b.applyFrom(first, setup.Options{})
+		b.wantVoters(3)
+	})
+}
+
+func TestAJoinerAtWhoseAddressAnotherKeyAnswersIsNotAdmitted(t *testing.T) {
+	inBubble(t, smallFile, func(b *bubble) {
+		h := b.joinNewHost("sa-east", b.invite(`  sa-east: {address: sa-east.monitor.test, mesh_listen: ":7000"}`+"\n"))
+		go b.forwardPort(h, ":7946", b.Hosts["eu-west"].Name+":7946")
+
+		r := b.regionIn(b.applyPartly(), "sa-east")
+		if r.Stage != setup.OnTrial || !strings.Contains(r.Problem, "it has another key") {
+			b.Errorf("apply says %+v, want it on trial because of its key", r)
+		}
+	})
+}
+
+// forwardPort passes the connections to one port of a host on to an address, until the test ends.
 func (b *bubble) forwardPort(h *Host, from, to string) {
 	l, err := h.Network().Listen(from)
 	if err != nil {
@@ -284,7 +326,7 @@ func (b *bubble) forwardPort(h *Host, from, to string) {
 		if err != nil {
 			return
 		}
-		out, err := b.Network.Dial(h.Name)(b.Context(), "tcp", h.Name+to)
+		out, err := b.Network.Dial(h.Name)(b.Context(), "tcp", to)
 		if err != nil {
 			in.Close()
 			continue
