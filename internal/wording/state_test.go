@@ -3,6 +3,7 @@ package wording
 import (
 	"strings"
 	"testing"
+	"time"
 
 	"mailquorum/internal/api"
 )
@@ -16,5 +17,27 @@ func TestASetupThatFailsIsNotWaitingForAResult(t *testing.T) {
 	}
 	if state := DomainState(d); strings.Contains(state, "no result") || !strings.Contains(state, "being set up") {
 		t.Error(state)
+	}
+}
+
+func TestItIsTooEarlyOnlyBeforeTheFirstArrival(t *testing.T) {
+	const unknown = "It is unknown whether mail works for a"
+	up := api.Service{Name: "b", State: api.Up, HasWorked: true}
+	route := api.Service{Name: "a", State: api.Unknown, Flow: api.Flow{LastArrival: time.Now()}}
+	fresh := api.Service{Name: "a", State: api.Unknown}
+	for name, c := range map[string]struct {
+		services []api.Service
+		want     string
+	}{
+		"a new monitor":      {[]api.Service{fresh}, "Too early to say"},
+		"a new domain":       {[]api.Service{fresh, up}, "There is no result yet for a"},
+		"an old domain":      {[]api.Service{{Name: "a", State: api.Unknown, HasWorked: true}, up}, unknown},
+		"a new and an old":   {[]api.Service{fresh, {Name: "b", State: api.Unknown, HasWorked: true}}, unknown + " and b"},
+		"a single old route": {[]api.Service{route}, unknown},
+	} {
+		st := api.Status{Services: c.services}
+		if got, _ := StatusHeadline(st, st.Domains()); got != c.want {
+			t.Errorf("%s: got %q, want %q", name, got, c.want)
+		}
 	}
 }

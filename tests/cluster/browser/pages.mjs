@@ -46,7 +46,7 @@ if (scene === "domain") {
 }
 
 await command("wait/2s");
-await read("status-first", "/", /Too early to say/, /no result yet/);
+await read("status-first", "/", /It is unknown whether mail works/, /no result yet/);
 
 await command("seed/");
 await command("wait/17m");
