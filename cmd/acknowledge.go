@@ -17,7 +17,7 @@ func newIncidentsAcknowledge() *cobra.Command {
 		Short: "Say that you are working on an alert, and end its reminders",
 		Long: `Say that you are working on an alert, and end its reminders.
 
-This covers the alerts that the incident has raised so far, in every chat room. Those
+This covers the incident's alerts in the chat rooms for which they are due by now. Those
 rooms hear once who has acknowledged them. Unlike a silence, it holds nothing else back:
 updates and the resolve still come, and a later alert has reminders again.
 

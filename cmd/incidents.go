@@ -119,11 +119,19 @@ func writeIncidents(w io.Writer, all []api.Incident, zone *time.Location) {
 	}
 
 	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(t, "INCIDENT\tKIND\tSTATE\tONSET\tOPENED\tDOWNTIME\tMESSAGES\tLATE\tNOT ARRIVED\tREFUSED\tLOST")
-	for _, i := range all {
-		fmt.Fprintf(t, "%s\t%s\t%s\t%s\t%s\t%s\t%s\n", i.ID, i.MeasuredLevel(), describeState(i),
-			formatTime(i.Onset, zone), formatTime(i.Opened, zone), formatDowntime(i), formatCounts(i.Tally))
+	fmt.Fprint(t, "INCIDENT\tKIND\tSTATE\tONSET\tOPENED\tDOWNTIME\tMESSAGES\tLATE\tNOT ARRIVED\tREFUSED\tLOST")
+	hasNames := slices.ContainsFunc(all, func(i api.Incident) bool { return i.AcknowledgedBy != "" })
+	if hasNames {
+		fmt.Fprint(t, "\tACKNOWLEDGED BY")
 	}
+	for _, i := range all {
+		fmt.Fprintf(t, "\n%s\t%s\t%s\t%s\t%s\t%s\t%s", i.ID, i.MeasuredLevel(), describeState(i),
+			formatTime(i.Onset, zone), formatTime(i.Opened, zone), formatDowntime(i), formatCounts(i.Tally))
+		if hasNames {
+			fmt.Fprint(t, "\t", cmp.Or(wording.NameAcknowledgers(i), "-"))
+		}
+	}
+	fmt.Fprintln(t)
 	t.Flush()
 
 	if slices.ContainsFunc(all, func(i api.Incident) bool { return len(i.Uncounted) > 0 }) {

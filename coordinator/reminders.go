@@ -63,13 +63,13 @@ func (nf *notifier) findReminder(now time.Time, in api.Incident, a notify.Alerte
 		in = counted
 	}
 	alert, _, ok := nf.decider.describeAlert(a.Alert, services, in.Onset)
-	return nf.roomEvent(now, in, a, wording.Reminder(alert, in, now, in.AlertedThrough(nf.Pagers)...)), ok
+	return nf.roomEvent(now, in, a, wording.Reminder(alert, in, now, nf.listRinging(in, a)...)), ok
 }
 
 // tellRoom sends a chat room what this coordinator owes it about an alert now: who has acknowledged it, or else a
 // reminder.
 func (nf *notifier) tellRoom(ctx context.Context, now time.Time, in api.Incident, a notify.AlertedRoom) {
-	acknowledgement, isAcknowledged := in.FindAcknowledgement(a.Alert.Sequence+1, a.Raised)
+	acknowledgement, isAcknowledged := in.FindAcknowledgement(a.Room.Name(), a.Alert.Sequence+1, a.Raised)
 	if !isAcknowledged {
 		if e, ok := nf.findReminder(now, in, a); ok {
 			nf.pipeline.Remind(ctx, a, e)
@@ -78,10 +78,18 @@ func (nf *notifier) tellRoom(ctx context.Context, now time.Time, in api.Incident
 	}
 
 	if nf.pipeline.IsAcknowledgementDue(now, a) {
-		e := nf.roomEvent(now, in, a, wording.Acknowledgement(in, acknowledgement, in.AlertedThrough(nf.Pagers)))
+		e := nf.roomEvent(now, in, a, wording.Acknowledgement(in, acknowledgement, nf.listRinging(in, a)))
 		e.Severity = notify.Info
 		nf.pipeline.SendAcknowledgement(ctx, a, e)
 	}
+}
+
+// listRinging returns the pagers of a room's own team at which the incident's alert is still to be acknowledged.
+func (nf *notifier) listRinging(in api.Incident, a notify.AlertedRoom) []string {
+	services := nf.pipeline.SelectAlerted(a.Room.Name(), nf.Node.Roster.ServicesOf(in.Provider))
+	return slices.DeleteFunc(in.SelectRinging(nf.Pagers), func(pager string) bool {
+		return len(nf.pipeline.SelectAlerted(pager, services)) == 0
+	})
 }
 
 func (nf *notifier) roomEvent(

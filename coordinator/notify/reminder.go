@@ -38,7 +38,8 @@ func (p *Pipeline) ListAlertedRooms(alerts []api.AlertID, services []string) (ou
 		for _, alert := range slices.Backward(alerts) {
 			receipts := p.cfg.Store.ListReceipts(alert)
 			if since := firstAccepted(receipts, room); !since.IsZero() {
-				out = append(out, AlertedRoom{room, alert, since, firstAccepted(receipts, nil), p.selectAlerted(room, services)})
+				own := p.SelectAlerted(room.Name(), services)
+				out = append(out, AlertedRoom{room, alert, since, firstAccepted(receipts, nil), own})
 				break
 			}
 		}
@@ -62,12 +63,12 @@ func isOfAlert(r store.Receipt) bool {
 	return r.Action == store.Trigger && !r.IsOfTicket() && !r.IsRoomMessage()
 }
 
-// selectAlerted returns those of the services whose outages a destination gets as alerts, if only as a stand-in.
-func (p *Pipeline) selectAlerted(to Destination, services []string) []string {
+// SelectAlerted returns those of the services whose outages a destination gets as alerts, if only as a stand-in.
+func (p *Pipeline) SelectAlerted(destination string, services []string) []string {
 	return slices.DeleteFunc(slices.Clone(services), func(service string) bool {
 		outage := Event{Class: string(api.LevelOutage), Services: []string{service}}
 		return !slices.ContainsFunc(p.cfg.Routes, func(r Route) bool {
-			return hasDestination(ListDestinations([]Route{r}), to.Name()) && r.getsAlert(outage)
+			return hasDestination(ListDestinations([]Route{r}), destination) && r.getsAlert(outage)
 		})
 	})
 }

@@ -70,7 +70,8 @@ type answer struct {
 	Domain   string
 
 	AcknowledgedBy string
-	CanAcknowledge bool // it has an open alert that nobody has acknowledged
+	BeforeNewest   string // names the destinations that were alerted after that
+	CanAcknowledge bool   // it has an open alert that nobody has acknowledged
 }
 
 // Confirmation says when the incident was detected, and when its provider confirmed it.
@@ -255,10 +256,10 @@ func (s *server) addAlerts(a *answer, st api.Status, in api.Incident) {
 		}
 	}
 	a.AcknowledgedBy = newest.By
+	a.BeforeNewest = wording.BeforeNewestAlert(in)
 
-	_, isAcknowledged := in.FindAcknowledgement(in.LastAlert())
-	a.CanAcknowledge = in.HasOpenAlert() && !isAcknowledged
-	a.IsAtPager = in.AlertedThrough(s.Pagers) != nil && !slices.ContainsFunc(in.Timeline, api.Event.IsFromPager)
+	a.CanAcknowledge = in.HasOpenAlert() && (newest.By == "" || in.ListUnacknowledged() != nil)
+	a.IsAtPager = in.SelectRinging(s.Pagers) != nil
 }
 
 // findOldestHeld returns the queue ID of the oldest recent canary that a provider has held since an onset, or "".

@@ -22,6 +22,7 @@ type statusPage struct {
 	Reporting     []string      // the nodes with a fresh report
 
 	MonitorProblem string
+	Acknowledgers  map[string]string // by incident
 }
 
 // IsAtTop reports whether an incident has one of the page's Answers.
@@ -127,6 +128,7 @@ func (s *server) showStatus(w http.ResponseWriter, r *http.Request) error {
 	p.Tone = p.Answers[0].Tone
 	p.Refresh = min(max(2, len(domains)/25), 10) // the page of many domains is large
 	p.Buttons = s.Buttons
+	p.Acknowledgers = s.nameAcknowledgers(st.Incidents)
 	p.addCallouts(r, domains)
 
 	if len(domains) == 1 {
@@ -142,6 +144,18 @@ func (s *server) showStatus(w http.ResponseWriter, r *http.Request) error {
 	}
 	p.HistoryProblem = s.HistoryProblem()
 	return renderTemplate(w, http.StatusOK, "status.tmpl", p)
+}
+
+// nameAcknowledgers looks up the whole incidents, because one domain's part of an incident lacks the alerts.
+func (s *server) nameAcknowledgers(incidents []api.Incident) map[string]string {
+	names := map[string]string{}
+	for _, in := range incidents {
+		if in.AcknowledgedBy != "" {
+			whole, _ := s.source.Incident(in.ID)
+			names[in.ID] = wording.NameAcknowledgers(whole)
+		}
+	}
+	return names
 }
 
 // listUptimes returns the table of the overview.

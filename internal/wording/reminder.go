@@ -26,8 +26,8 @@ func Reminder(alert Notification, in api.Incident, now time.Time, pagers ...stri
 }
 
 // RemindersEnd says what an acknowledgement does.
-const RemindersEnd = "This ends the reminders of the incident's alerts so far, in every chat room. " +
-	"A later alert has reminders again."
+const RemindersEnd = "This ends the reminders of the incident's alerts so far. " +
+	"A later alert has reminders again, and so has a room that is alerted later."
 
 // NotAtPagers warns that an acknowledgement does not reach these destinations. It returns "" if there are none.
 func NotAtPagers(pagers []string) string {
@@ -42,7 +42,28 @@ func Acknowledgement(in api.Incident, e api.Event, pagers []string) Notification
 		[]string{e.By + " has acknowledged the alert for " + in.ID + "."},
 		onlyIf(hasComment, "Their comment: "+comment),
 		RemindersEnd,
-		onlyIf(!slices.ContainsFunc(in.Timeline, api.Event.IsFromPager), NotAtPagers(pagers)))
+		NotAtPagers(pagers))
+}
+
+// NameAcknowledgers says who has acknowledged an incident's alerts: "ann and bob", or "ann, before the newest alert to
+// room". It returns "" if nobody has. The names are not public.
+func NameAcknowledgers(in api.Incident) string {
+	var names []string
+	for _, e := range in.Timeline {
+		if e.What == api.Acknowledged {
+			names = appendNew(names, e.By)
+		}
+	}
+	if names == nil {
+		return in.AcknowledgedBy
+	}
+	return And(names) + BeforeNewestAlert(in)
+}
+
+// BeforeNewestAlert qualifies an acknowledgement with the destinations that it does not cover. It may return "".
+func BeforeNewestAlert(in api.Incident) string {
+	later := in.ListUnacknowledged()
+	return onlyIf(len(later) > 0, ", before the newest alert to "+someOf(later))
 }
 
 // describeMailSoFar says how many test messages of an open incident have not got through. It is empty if none is known.

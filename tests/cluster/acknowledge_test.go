@@ -4,6 +4,7 @@ package cluster
 
 import (
 	"errors"
+	"net/http"
 	"net/url"
 	"strings"
 	"testing"
@@ -80,6 +81,77 @@ func TestAnAcknowledgementSaysThatItDoesNotReachThePager(t *testing.T) {
 		b.wantText("/", "Acknowledge the alert in your pager")
 		if alert := b.Pager.Incidents()[0]; !alert.Acknowledged.IsZero() {
 			b.Errorf("the pager has %+v", alert)
+		}
+	})
+}
+
+// The first team acknowledges its alert, and its mail recovers. The second team's mail is still stuck when its
+// maintenance ends, and only then does its room get the alert.
+func TestAnAcknowledgementDoesNotCoverARoomThatIsAlertedLater(t *testing.T) {
+	const id = "delivery/acme/1"
+	file := edited(CustomersFile(2), "page: [on-call, room]", "page: [on-call], repeat: 10m",
+		"account: c002", "alerts: {page: [room]}, account: c002")
+	for way, acknowledge := range map[string]func(*bubble){
+		"on the page": func(b *bubble) { b.askAsAnn(measured, "/act/"+id, url.Values{"kind": {api.Acknowledged}}) },
+		"at the pager": func(b *bubble) {
+			isMeant := func(a api.AlertID) bool { return a.Key() == b.Pager.Incidents()[0].Key }
+			b.coordinator(measured).AcknowledgeNotification("m1", isMeant, "", "ann", time.Now())
+		},
+	} {
+		t.Run(way, func(t *testing.T) {
+			onOneHost(t, file, func(b *bubble, _ *Host) {
+				b.beginMaintenance("c002.test", 25*time.Minute)
+				b.Gateway.Set(mailsim.Hold, mailsim.In)
+				time.Sleep(10 * time.Minute)
+				_, err := b.coordinator(measured).AddRemark(api.Remark{Kind: api.Acknowledged, Incident: id, Author: "zoe"})
+				b.must(err)
+				b.wantText("/", "Acknowledged by zoe.", "zoe is on it")
+				b.Gateway.Release(customerAddress(1))
+
+				b.awaitText(20*time.Minute, 1, alertMark)
+				b.reboot(measured, time.Minute)
+				time.Sleep(22 * time.Minute)
+				if len(b.findPosts(acknowledgedMark)) > 0 || len(b.findPosts(reminderMark)) != 2 {
+					b.Errorf("want two reminders, and no word that somebody has this alert: %.130q", b.Room.Messages())
+				}
+				b.wantText("/?domain=c002.test", "Acknowledged by zoe, before the newest alert to room.")
+				b.wantText("/", "zoe acknowledged it, before the newest alert to room.")
+				b.wantText("/act/"+id, "Acknowledge the alert")
+
+				acknowledge(b)
+				b.awaitText(70*time.Second, 1, "ann has acknowledged")
+				b.reboot(measured, time.Minute)
+				time.Sleep(12 * time.Minute)
+				if len(b.findPosts(acknowledgedMark)) != 1 || len(b.findPosts(reminderMark)) != 2 || b.Room.has("your pager") {
+					b.Errorf("want no more reminders, and no word of the other team's pager: %q", b.Room.Messages())
+				}
+				b.wantText("/", "Acknowledged by zoe and ann.")
+				for _, path := range []string{"/public/", "/public/domains/c001.test/", "/public/domains/c002.test/"} {
+					if strings.Contains(b.askAsAnn(measured, path, nil), "zoe") {
+						b.Errorf("%s says who has the alert", path)
+					}
+				}
+			})
+		})
+	}
+}
+
+func TestAnAcknowledgementCoversARoomThatWasOnlyBusy(t *testing.T) {
+	file := edited(File, "page: [on-call, room]", "page: [on-call, room], repeat: 10m")
+	onOneHost(t, file, func(b *bubble, _ *Host) {
+		b.Room.Refusal.Store(http.StatusServiceUnavailable)
+		b.Gateway.Set(mailsim.Hold, mailsim.In)
+		b.awaitAlert(b.Pager, 1)
+		time.Sleep(time.Minute)
+		b.askAsAnn(measured, "/act/delivery/acme/1", url.Values{"kind": {api.Acknowledged}})
+		b.Gateway.Set(mailsim.Hold) // an update replaces the alert that is waiting
+		b.reboot(measured, time.Minute)
+		time.Sleep(8 * time.Minute)
+
+		b.Room.Refusal.Store(0)
+		time.Sleep(14 * time.Minute)
+		if len(b.findPosts(acknowledgedMark)) != 1 || len(b.findPosts(reminderMark)) > 0 {
+			b.Errorf("want the acknowledgement, and no reminder: %.130q", b.Room.Messages())
 		}
 	})
 }

@@ -195,7 +195,7 @@ func (s *Store) ReplaceIncident(in api.Incident) bool {
 // it.
 func (s *Store) applyReceiptsAndRemarks(in *api.Incident) {
 	for _, r := range s.listReceipts(in.Alert) {
-		applyReceipt(in, r)
+		s.applyReceipt(in, r)
 	}
 
 	byID := func(a, b Remark) int { return cmp.Compare(a.ID, b.ID) }
@@ -240,7 +240,7 @@ func (r Receipt) IsOfTicket() bool {
 
 // applyReceipt adds an accepted notification to its incident. Updates and repeated resolves
 // add no further lines.
-func applyReceipt(in *api.Incident, r Receipt) {
+func (s *Store) applyReceipt(in *api.Incident, r Receipt) {
 	if r.State != Sent || r.Round > 0 {
 		return
 	}
@@ -263,13 +263,27 @@ func applyReceipt(in *api.Incident, r Receipt) {
 		setEarliest(&in.Resolved, r.At)
 	} else if r.IsOfTicket() {
 		e.What = api.Ticketed
-	} else if setEarliest(&in.Alerted, r.At) {
-		in.AlertedBy = r.Coordinator
+	} else {
+		e.FirstAttempt = s.findFirstAttempt(r)
+		if setEarliest(&in.Alerted, r.At) {
+			in.AlertedBy = r.Coordinator
+		}
 	}
 
 	if !slices.ContainsFunc(in.Timeline, isSame) {
 		in.Timeline = append(in.Timeline, e)
 	}
+}
+
+// findFirstAttempt returns api.Event.FirstAttempt for an accepted alert, from all its revisions and senders.
+func (s *Store) findFirstAttempt(sent Receipt) (first time.Time) {
+	for _, r := range s.listReceipts(sent.Alert) {
+		began := r.At.Add(-r.Retrying)
+		if r.Destination == sent.Destination && r.Action == Trigger && !r.IsOfTicket() && began.Before(sent.At) {
+			setEarliest(&first, began)
+		}
+	}
+	return first
 }
 
 func (s *Store) addRemark(r Remark) {

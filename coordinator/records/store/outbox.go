@@ -244,7 +244,7 @@ func (s *Store) addReceipt(r Receipt) {
 
 	s.receipts.put(r.ReceiptID, r)
 	if in, ok := s.incidentOf(r.Alert); ok && r.State == Sent {
-		applyReceipt(&in, r)
+		s.applyReceipt(&in, r)
 		s.incidents.put(in.ID, in)
 	}
 }
