@@ -2,6 +2,7 @@ package config
 
 import (
 	"fmt"
+	"math"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -54,6 +55,24 @@ func documentedFiles(t *testing.T) map[string]directory {
 		t.Fatalf("only %d examples", len(files))
 	}
 	return files
+}
+
+// In one hour, a login can send its scheduled canaries of that hour, and each region's whole reserve.
+func TestTheManualGivesTheMostInAnHour(t *testing.T) {
+	most := map[string]int{}
+	for _, l := range documentedFiles(t)["README.md/1"].parse(t).limits {
+		most[l.name()] = l.reserve() * len(l.regions)
+		for _, s := range l.streams {
+			most[l.name()] += int(math.Ceil(l.shares[s] * s.perDay / 24))
+		}
+	}
+
+	want := fmt.Sprintf("at most %d messages from the domain's mailbox, and %d from the outside one",
+		most["inside sends"], most["outside-1 sends"])
+	manual := strings.Join(strings.Fields(readFile(t, "../../docs/providers/README.md")), " ")
+	if !strings.Contains(manual, want) {
+		t.Errorf("docs/providers/README.md does not say %q", want)
+	}
 }
 
 // TestProviderPages checks that the pages share one format, and are in the index.
