@@ -42,8 +42,9 @@ var sesDeliverer = regexp.MustCompile(`(?i)\.smtp-out\.([\w-]+\.)?amazonses\.com
 // RefusingHost returns the host whose reply a bounce quotes, given its Reporting-MTA and Remote-MTA (RFC 3464 sections
 // 2.2.2 and 2.3.5), or "" if the bounce does not name that host. isRemote says that it is the next server.
 //
-// Without a Remote-MTA, the reply is the reporter's own. The exception is Amazon SES, which quotes the next server
-// without naming it (lhost-amazonses-05 to -21 in github.com/sisimai/set-of-emails).
+// Without a Remote-MTA, the reply counts as the reporter's own. That is a cautious guess, which no text may repeat.
+// Amazon SES is known to quote the next server without naming it (lhost-amazonses-05 to -21 in
+// github.com/sisimai/set-of-emails).
 func RefusingHost(reporter, remote string) (host string, isRemote bool) {
 	if remote != "" || sesDeliverer.MatchString(reporter) {
 		return remote, true

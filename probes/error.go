@@ -105,8 +105,11 @@ func AsError(stage Stage, err error) *Error {
 func ClassifyRefusal(at Stage, reply string) (o Outcome, hint string) {
 	line := refusalLine(at, reply)
 	for _, r := range refusals() {
-		if !r.pattern.MatchString(line) {
+		if !r.pattern.MatchString(line) || r.hint == HintOfSendingLimit && otherLimit.MatchString(line) {
 			continue
+		}
+		if r.hint == HintOfLimit && (at == StageEnvelope || at == StageData) && !otherLimit.MatchString(line) {
+			return r.outcome, HintOfSendingLimit // a bare "rate limit" in answer to a message
 		}
 		if at == StageAuth && r.outcome == Policy {
 			return AuthFailed, r.hint // frequent retries would lock the account
@@ -164,7 +167,14 @@ func wordPairPattern(a, b string) string {
 // HintOfFullMailbox is the advice for a test mailbox that is over its quota.
 const HintOfFullMailbox = "the test mailbox is full: empty it, or raise its quota"
 
-// HintOfLimit is the advice for a reply that cites a limit on the rate or the amount of mail.
+// HintOfSendingLimit is the advice for a reply that cites a limit on how much mail our account sends.
+const HintOfSendingLimit = "the account has reached a sending limit: lower its daily_limit, or have the limit raised"
+
+// otherLimit matches a limit on something else than the number of messages that one account sends.
+var otherLimit = regexp.MustCompile(`\b(connections?|sessions?|logins?|threads?|commands?|errors|queue|capacity|` +
+	`size|storage|receiv\w+|incoming|inbound|unsolicited|reputation|tenant|organi[sz]ation|global|(server|system).wide)\b`)
+
+// HintOfLimit is the advice for any other limit, such as one on logins or connections.
 const HintOfLimit = "the account has reached a provider limit: send or connect less often, or have the limit raised"
 
 const (
@@ -207,6 +217,10 @@ var refusals = sync.OnceValue(func() []refusal {
 
 		// Limits of our account, plan or address.
 		newRefusal(Throttled, "", `gr[ea]y.?list`), // RFC 6647
+		newRefusal(Throttled, HintOfSendingLimit,
+			`\b(send(ing|er)?|sent|outgoing|outbound|submission)( (e?-?mail|message)s?)? (limit|quota)`,
+			`\be?mails? limit`, `\blimit (of|on|for) (\d+ |outgoing |sent )+e?-?mails?\b`,
+			wordPairPattern(`(e?mails|messages) per (minute|hour|day)`, `exceed(s|ed)|reached|limit|max(imum)?`)),
 		newRefusal(Policy, HintOfFullMailbox,
 			`mail ?(box|folder|dir) .{0,30}(full|quota|storage|size)`, `full mailbox`,
 			`over ?quota([^]]|$)`, `over \w+ quota`, `(exceeded|exhausted)( \w+)? storage`, `out of storage`),

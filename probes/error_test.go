@@ -254,3 +254,39 @@ func TestMicrosoftTraps(t *testing.T) {
 		}
 	}
 }
+
+func TestOnlyASendingLimitAdvisesTheDailyLimit(t *testing.T) {
+	for _, c := range []struct {
+		at      Stage
+		outcome Outcome
+		hint    string
+		replies string
+	}{
+		{StageEnvelope, Throttled, HintOfSendingLimit, `
+			450 Requested mail action not taken: mailbox unavailable Mail send limit exceeded.
+			550 Outgoing mail quota exceeded
+			550 5.7.1 Email limit reached
+			550 You have reached your limit of 50 emails
+			550 Domain example.com has exceeded the max emails per hour (100/100) allowed
+			451 4.7.1 Rate limit exceeded`},
+		{StageEnvelope, Throttled, HintOfLimit, `
+			421 4.7.0 Too many connections from your address
+			450 4.2.1 This user is receiving mail at a rate that prevents further deliveries`},
+		{StageAuth, Throttled, HintOfLimit, `454 4.7.0 Too many login attempts, please try again later.`},
+		{StageRetrieve, Throttled, HintOfLimit, `NO [LIMIT] UID FETCH Rate limit hit.`},
+		{StageEnvelope, Policy, HintOfFullMailbox, `552 Mail quota exceeded`},
+		{StageEnvelope, Failed, "", `
+			452 4.3.1 Mail queue limit exceeded
+			452 4.3.1 Outgoing mail limit of the queue exceeded
+			421 4.3.2 Mail server at max capacity
+			450 Organization send limit exceeded
+			552 5.3.4 Message size exceeds the send limit`},
+	} {
+		for reply := range strings.Lines(strings.TrimSpace(c.replies)) {
+			reply = strings.TrimSpace(reply)
+			if outcome, hint := ClassifyRefusal(c.at, reply); outcome != c.outcome || hint != c.hint {
+				t.Errorf("%s: got %v and %q, want %v and %q", reply, outcome, hint, c.outcome, c.hint)
+			}
+		}
+	}
+}

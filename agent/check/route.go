@@ -249,7 +249,7 @@ func bounceError(d *message.DSN) *probes.Error {
 	}
 	e.Outcome, e.Hint = probes.ClassifyBounce(d.Reply)
 
-	e.Hint = cmp.Or(e.Hint, "the operator of "+cmp.Or(refuser, "the recipient's server")+" can say why")
+	e.Hint = cmp.Or(e.Hint, "the operator of "+cmp.Or(d.Remote, "the refusing server")+" can say why")
 	mayBeUnknown := d.Reply.Text == "" || strings.HasPrefix(d.Status, "5.1.") // RFC 3463 section 3.2
 	if e.Outcome == probes.Bounced && d.Recipient != "" && mayBeUnknown {
 		e.Hint += "; does the recipient " + d.Recipient + " exist?"

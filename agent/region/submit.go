@@ -138,7 +138,7 @@ func (g *Region) judgeFailure(now time.Time, s *Submission, a Attempt) *probes.E
 
 	// A route straight to the MX has no account there. If a policy refuses it after it has worked, the mail has failed.
 	isRefusedByMX := s.route.IsDirect && s.before.hasAccepted() && isPolicyOnMail(err)
-	if isRefusedByMX || s.route.isTenantBlocked(err.Reply) {
+	if isRefusedByMX || s.route.stopsAllUsers(err.Reply) {
 		err.Outcome = probes.Failed
 	}
 	return err

@@ -47,8 +47,7 @@ func askRefusals(t *testing.T, field string, ballots ...verdict.Ballot) string {
 
 func TestWhatATicketSaysOfARefusal(t *testing.T) {
 	const address = "Account.Address"
-	withoutGateway := bouncedBy("out.post.test", overLimit)
-	withoutGateway.Account.Routes = []string{"bypass"}
+	sendLimit := probes.Reply{Code: 550, Text: "Mail send limit exceeded"}
 	afterOtherFault := reporting(vote.PartControl, "dns", "")
 	afterOtherFault.Faults = append(afterOtherFault.Faults, vote.Fault{Part: vote.PartMailbox, Name: "box2"})
 
@@ -65,17 +64,18 @@ func TestWhatATicketSaysOfARefusal(t *testing.T) {
 		{"any reply to a login refuses it", refusedAt(probes.StageAuth, "from-post", overLimit), "IsLogin", "yes"},
 		{"a later reply may say so", refusedAt(probes.StageEnvelope, "from-post", wrongPassword), "IsLogin", "yes"},
 		{"a limit does not", refusedAt(probes.StageEnvelope, "from-post", overLimit), "IsLogin", "-"},
-		{"the sender's bounce may say so", bouncedBy("out.post.test", wrongPassword), "IsLogin", "yes"},
-		{"its bounce for a limit does not", bouncedBy("out.post.test", overLimit), "IsLogin", "-"},
+		{"the sender's bounce follows a working login", bouncedBy("out.post.test", wrongPassword), "IsLogin", "-"},
 		{"a later hop never sees our login", bouncedBy("mx.gate.test", wrongPassword), "IsLogin", "-"},
 
-		{"the sender's bounce is its own refusal", bouncedBy("out.post.test", overLimit), "IsBounce", "-"},
-		{"it is so without a gateway too", withoutGateway, "IsBounce", "-"},
-		{"an unknown host's bounce is not", bouncedBy("mx.else.test", overLimit), "IsBounce", "yes"},
+		{"the sender's bounce is a bounce too", bouncedBy("out.post.test", overLimit), "IsBounce", "yes"},
+		{"a refused submission is not", refusedAt(probes.StageData, "from-post", overLimit), "IsBounce", "-"},
+		{"a nameless server has no owner", bouncedBy("", overLimit), "Bouncer.Name", "-"},
+		{"an unknown host is named", bouncedBy("mx.else.test", overLimit), "Remote", "mx.else.test"},
 		{"a known host's owner is named", bouncedBy("mx.gate.test", overLimit), "Bouncer", "gate"},
 
-		{"the sender's limit is our account's", bouncedBy("out.post.test", overLimit), "Hint", probes.HintOfLimit},
+		{"the sender's limit is our account's", bouncedBy("out.post.test", overLimit), "Hint", probes.HintOfSendingLimit},
 		{"a later hop's limit need not be", bouncedBy("mx.gate.test", overLimit), "Hint", "-"},
+		{"it is if the reply says so", bouncedBy("mx.gate.test", sendLimit), "Hint", probes.HintOfSendingLimit},
 		{"a known block is explained", bouncedBy("mx.box.test", blockedUser), "Hint", probes.HintOfRestrictedUser},
 		{"a wrong password needs no advice", reporting(vote.PartRoute, "from-post", "535 5.7.8"), "Hint", "-"},
 		{"a refused token does", reporting(vote.PartRoute, "from-web", "535 5.7.8"), "Hint", "the region's advice"},

@@ -219,6 +219,7 @@ func (p *Path) Owners(host string) (owners ProviderSet) {
 			isLabel := !strings.Contains(domain, ".") && strings.Contains(host, "."+domain+".")
 			isMatch := isLabel || strings.HasSuffix(host, "."+domain)
 			switch {
+			case domain == "": // a relay has no server for reading
 			case !isMatch || len(domain) < longest:
 			case len(domain) > longest:
 				longest = len(domain)

@@ -63,3 +63,16 @@ func TestARefusedPasswordComesWithTheProvidersAdviceOnce(t *testing.T) {
 		}
 	}
 }
+
+func TestAnUnconfirmedAlertGivesTheReply(t *testing.T) {
+	refused := RefusedMail{MailFlow: MailFlow{"example.com", roster.Inbound}}
+	refused.Cause.Reply = "554 5.7.1 Access denied"
+	trouble, regions := Trouble{Mail: MailFlows{refused.MailFlow}}, []string{"eu-west"}
+
+	alerts := []Notification{trouble.UnconfirmedAlert(regions, refused), trouble.OneNetworkAlert(regions, refused)}
+	for _, n := range alerts {
+		if !strings.Contains(strings.Join(n.Details, " "), refused.Cause.Reply) {
+			t.Errorf("the reply is missing from %q", n.Details)
+		}
+	}
+}

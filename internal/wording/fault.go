@@ -69,6 +69,8 @@ func (f MailFault) explained() string {
 	case f.Cause.RefusesLogin:
 		reason = "the mailbox server refuses logins"
 	case f.Condition != verdict.Refused:
+	case f.Cause.IsUnauthenticated:
+		reason = "the domain's authentication fails"
 	case f.Cause.Stage == probes.StageAuth:
 		reason = "the login fails"
 	case isHandshakeFailure(f.Cause):
@@ -356,6 +358,8 @@ func (faults mailFaults) place() string {
 	isHandover := len(suspects) == 2 && suspects[0].Kind == roster.Gateway && suspects[1].Kind == roster.Mailbox
 
 	switch direction := roster.Direction(And(faults.flows().directions())); {
+	case direction == roster.Outbound && faults[0].Cause.IsUnauthenticated:
+		return "because it fails SPF, DKIM or DMARC"
 	case isHandover && direction == roster.Inbound:
 		return fmt.Sprintf("at %s, or where %s takes it over", suspects[0], suspects[1])
 	case isHandover && direction == roster.Outbound:

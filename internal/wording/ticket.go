@@ -99,6 +99,8 @@ func (t Trouble) RouteTicket(faults []RouteFault) Notification {
 		title = "Mail lands in junk: " + t.Mail.label()
 		problem = MailFlows{f.MailFlow}.kind() + " lands in junk."
 		action = "Check SPF, DKIM and DMARC with `mailquorum check`."
+	case f.Cause.IsUnauthenticated && f.Outside.Name != "":
+		action = "Check SPF and DKIM before you call anybody."
 	case f.Outside.Name == "":
 		problem = fmt.Sprintf("%s %s on %s.", MailFlows{f.MailFlow}.kind(), f.predicate(), Count(len(f.Routes), "route"))
 		action = "Run `mailquorum check` to see where it fails."

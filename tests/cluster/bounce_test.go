@@ -34,15 +34,15 @@ func TestARefusalThatSESReportsIsAnOutage(t *testing.T) {
 	})
 }
 
-// Any other relay that names no Remote-MTA has refused the mail itself, which says nothing about the domain.
+// Any other relay that names no Remote-MTA may have refused the mail itself, which says nothing about the domain.
 func TestARelaysOwnSpamFilterIsNoOutage(t *testing.T) {
 	inBubble(t, bouncesFile, func(b *bubble) {
 		b.Outside1.OmitRemoteMTA("mail.outside-1.test") // so the gateway's reply becomes the relay's own
 		b.Gateway.Set(mailsim.RcptReply("550 5.7.1 Message rejected as spam"), mailsim.In)
 		time.Sleep(20 * time.Minute)
 
-		if b.Room.has(alertMark) || !b.Room.has("outside-1.test refuses to send mail") {
-			b.Errorf("want the relay's refusal, and no outage: %q", b.Room.Messages())
+		if b.Room.has(alertMark) || !b.Room.has("5.7.1 Message rejected as spam") || b.Room.has("refuses to send") {
+			b.Errorf("want the reply, no guess who has refused, and no outage: %q", b.Room.Messages())
 		}
 		accounts, _ := b.chargedMinutes()
 		for name, a := range accounts {
@@ -64,6 +64,22 @@ func TestALimitOfTheReceivingMailboxIsNotTheSenders(t *testing.T) {
 		b.Log(told)
 		if !strings.Contains(told, "from canary@outside-1.test bounce") || !strings.Contains(told, "5.2.1") || strings.Contains(told, "outside-1.test refuses") {
 			b.Error("want the reply, and no word that the sender refuses")
+		}
+	})
+}
+
+// A relay has no server for reading, and that empty name once made it the owner of each server without a name.
+func TestARelayDoesNotOwnTheNamelessServer(t *testing.T) {
+	const reply = "550 5.2.1 This user is receiving mail at a rate that prevents further deliveries"
+	inBubble(t, bouncesFile, func(b *bubble) {
+		b.Outside1.OmitRemoteMTA("a1-2.smtp-out.eu-west-1.amazonses.com")
+		b.Gateway.Set(mailsim.RcptReply(reply), mailsim.In)
+		time.Sleep(15 * time.Minute)
+
+		b.wantInEachPost(reply)
+		b.wantInNoPost("refuses to send", "Ask outside-1.test", "daily_limit")
+		if path := b.roster().Services[0].Path; path.Owners("") != 0 {
+			b.Errorf("a server without a name belongs to %v", path.List(path.Owners("")))
 		}
 	})
 }

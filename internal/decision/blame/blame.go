@@ -40,6 +40,9 @@ const (
 	// TenantBlocked means that the sender's provider refuses all outbound mail of the tenant. That explains no failure of
 	// another route either.
 	TenantBlocked
+	// Unauthenticated means that outbound mail is refused because the domain fails SPF, DKIM or DMARC. That names the
+	// domain's DNS alone, and explains no failure of another route.
+	Unauthenticated
 )
 
 // Flow is the state of one route.
@@ -78,7 +81,7 @@ func Name(path *roster.Path, flows []Flow, mx MX) []roster.ProviderSet {
 	var certain []roster.ProviderSet // the suspects of the failures that leave no doubt about their place
 	for i, f := range flows {
 		suspects[i] = d.suspect(f) &^ d.provenHosts(f)
-		if f.Symptom == Refused || f.Symptom == Absent || f.Symptom == LoginRefused || f.Symptom == TenantBlocked {
+		if slices.Contains([]Symptom{Refused, Absent, LoginRefused, TenantBlocked, Unauthenticated}, f.Symptom) {
 			bySymptom[f.Symptom] = append(bySymptom[f.Symptom], suspects[i])
 		} else if suspects[i] != 0 {
 			certain = append(certain, suspects[i])
@@ -191,6 +194,8 @@ func (d domain) suspect(f Flow) roster.ProviderSet {
 		return 1 << f.Crosses[0]
 	case TenantBlocked:
 		return 1 << f.Crosses[0]
+	case Unauthenticated:
+		return d.dns()
 	case Unreadable, LoginRefused:
 		return 1 << f.Crosses[len(f.Crosses)-1]
 	case Refused:

@@ -14,7 +14,7 @@ package blame
 //
 //	.  Mail arrives.          h  It is absent.                x  A later hop refuses it.
 //	s  The submission fails.  u  The mailbox cannot be read.  p  The mailbox refuses our login.
-//	b  The provider blocks the whole tenant.
+//	b  The provider blocks the whole tenant.                a  The domain's authentication fails.
 //
 // These words may follow:
 //
@@ -65,7 +65,7 @@ func runName(t *testing.T, d *datadriven.TestData) (answer string) {
 
 var symptoms = map[string]Symptom{
 	"": Unknown, ".": Works, "h": Absent, "x": Refused,
-	"s": Unsubmitted, "u": Unreadable, "p": LoginRefused, "b": TenantBlocked,
+	"s": Unsubmitted, "u": Unreadable, "p": LoginRefused, "b": TenantBlocked, "a": Unauthenticated,
 }
 
 func readFlow(t *testing.T, route, marks string, words []string) Flow {

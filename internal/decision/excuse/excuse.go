@@ -235,10 +235,10 @@ func (c Case) failsAtOutsider() bool {
 
 // IsAtOutsider reports whether a failure happened at the servers of the outside provider that the monitor uses for
 // testing. If an outside receiver refuses the domain's mail, that counts only when there is no second receiver to
-// compare it with.
+// compare it with, and never when it says that the domain's authentication has failed.
 func IsAtOutsider(s *roster.Service, o *observation.Observation) bool {
 	switch {
-	case s.Path == nil:
+	case s.Path == nil, observation.IsUnauthenticated(s.Path, o.Reply):
 		return false
 	case s.Path.Direction == roster.Inbound:
 		return !o.IsScan && o.IsUnsubmitted()

@@ -68,6 +68,14 @@ var fates = map[string]observation.Observation{
 	"bounced":             {Outcome: probes.Bounced, Stage: probes.StageTransit, Refusers: 1 << gateway},
 	"bounced-by-outsider": {Outcome: probes.Bounced, Stage: probes.StageTransit, Refusers: 1 << outsider},
 	"bounced-by-our-port": {Outcome: probes.Bounced, Stage: probes.StageTransit, Refusers: 1 << monitor},
+	"unauthenticated": {
+		Outcome: probes.Bounced, Stage: probes.StageTransit, Refusers: 1 << outsider,
+		Reply: probes.Reply{Code: 550, Enhanced: "5.7.26"},
+	},
+	"taken-for-spam": {
+		Outcome: probes.Bounced, Stage: probes.StageTransit, Refusers: 1 << outsider,
+		Reply: probes.Reply{Code: 550, Enhanced: "5.7.1", Text: "Message rejected as spam (spf=pass dkim=pass)"},
+	},
 
 	// Its submission failed.
 	"unresolved":      {Outcome: probes.Failed, Stage: probes.StageResolve},

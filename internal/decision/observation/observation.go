@@ -61,7 +61,7 @@ type Observation struct {
 	Reply   probes.Reply   `json:"Reply"`           // the reply of the server that refused it, if any
 	Error   string         `json:"Error,omitempty"` // our own error, if the server was not reached or not read
 
-	// Remote is the host that refused a canary that has bounced, as probes.RefusingHost returns it.
+	// Remote is the host that refused a canary that has bounced, if the bounce names it as its Remote-MTA.
 	// Refusers are the providers on the path that may have refused it; none if the bounce does not tell.
 	Remote   string             `json:"Remote"`
 	Refusers roster.ProviderSet `json:"Refusers"`
@@ -93,6 +93,12 @@ func (o *Observation) IsUnsubmitted() bool {
 		return o.Reply.Code >= 400
 	}
 	return o.Stage != probes.StageNone && o.Stage < probes.StageTransit
+}
+
+// IsUnauthenticated reports whether a reply to mail on a path says that the watched domain fails SPF, DKIM or DMARC.
+// That stops the mail of all its users, whichever server says it. path may be nil.
+func IsUnauthenticated(path *roster.Path, reply probes.Reply) bool {
+	return path != nil && path.Direction == roster.Outbound && probes.FailsAuthentication(reply)
 }
 
 func compare(a, b *Observation) int {

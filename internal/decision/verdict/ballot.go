@@ -86,13 +86,16 @@ func (s *scope) maxResultGap() time.Duration {
 	return 2*turn + s.timing.Deadline
 }
 
-// addNewestFailures sets a ballot's FailingSince and Obstacle, by the region's newest result on each route.
+// addNewestFailures sets a ballot's FailingSince, Obstacle and Refused, by the region's newest result on each route.
 func (rv *regionView) addNewestFailures(b *Ballot) {
 	for _, route := range rv.scope.routes.Members() {
 		l := rv.scope.regions[rv.region].lanes[route]
 		c := l.newest()
 		if l.kind() == unknown && c.Reason() != "" {
 			b.Obstacle = c.Observation
+		}
+		if k := l.kind(); (k == refused || k == absent || k == outsiders) && !c.IsScan && c.Reply != (probes.Reply{}) {
+			b.Refused = c.Observation
 		}
 		if c != nil && (c.kind.isFailure() || c.kind != arrived && excuse.DoubtsRegion(c.Observation)) {
 			b.FailingSince = instant.Min(cmp.Or(b.FailingSince, l.began()), l.began())

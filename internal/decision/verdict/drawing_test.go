@@ -25,6 +25,7 @@ package verdict
 //	c  that server takes no connection          i  it is greylisted, and ignored
 //	u  the mailbox is unreadable                P  the mailbox refuses our password
 //	U  it refuses a login with the right secret
+//	a  it bounces, as its sender fails SPF and DKIM
 //
 // Several u, U or P in a row are one period, from the first to the last. It is over if another mark follows.
 //
@@ -75,6 +76,7 @@ var observationsByMark = map[byte]observation.Observation{
 	'x': {Outcome: probes.Bounced, Stage: probes.StageTransit, Reply: reply(554, "5.0.0")},
 	'g': {Outcome: probes.Bounced, Stage: probes.StageTransit, Reply: reply(554, "5.0.0"), Refusers: 1 << theGateway},
 	'b': {Outcome: probes.Bounced, Stage: probes.StageTransit, Reply: reply(550, "5.7.705")},
+	'a': {Outcome: probes.Bounced, Stage: probes.StageTransit, Reply: reply(550, "5.7.26")},
 	'r': {Outcome: probes.Failed, Stage: probes.StageEnvelope, Reply: reply(451, "4.3.0")},
 	'c': {Outcome: probes.Failed, Stage: probes.StageConnect, Error: "timeout"},
 	'u': {Outcome: probes.Failed, Stage: probes.StageRetrieve, Error: "timeout", IsScan: true},

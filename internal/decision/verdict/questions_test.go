@@ -62,6 +62,7 @@ var questions = map[string]func(judgement) string{
 	"accounts":  askEachRegion(formatAccount),
 	"failing":   askEachRegion(func(b Ballot) string { return formatTime("since ", b.FailingSince) }),
 	"obstacles": askEachRegion(func(b Ballot) string { return sayIf(b.Obstacle != nil, "has an obstacle") }),
+	"replies":   askEachRegion(func(b Ballot) string { return sayIf(b.Refused != nil, "has a reply") }),
 	"faults":    askEachRegion(func(b Ballot) string { return sayIf(b.Faults != nil, "has a fault") }),
 	"usual":     askEachRegion(func(b Ballot) string { return sayIf(b.Vote.Usual != 0, b.Vote.Usual.String()) }),
 	"down":      func(j judgement) string { return strings.Join(j.DownRegions(), "") },

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"mailquorum/internal/decision/observation"
 	"mailquorum/internal/decision/vote"
 	"mailquorum/internal/roster"
 	"mailquorum/probes"
@@ -113,6 +114,7 @@ func (s *scope) lacksQuorum(c *sample, e evidence) bool {
 func (s *scope) describe(e evidence, service int) Finding {
 	f := Finding{First: e.failures[0].at, Cause: Describe(e.common.Observation)}
 	f.Cause.BlocksTenant = s.blocksTenant(e.common)
+	f.Cause.IsUnauthenticated = observation.IsUnauthenticated(s.model.Path, e.common.Reply)
 	mode := e.common.failureMode()
 	if s.quorum.Agree(e.regions) && s.lacksQuorum(e.common, e) { // a finding about one region keeps that region's error
 		mode = notArrived

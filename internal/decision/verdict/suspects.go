@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"mailquorum/internal/decision/blame"
+	"mailquorum/internal/decision/observation"
 	"mailquorum/internal/instant"
 	"mailquorum/internal/roster"
 	"mailquorum/probes"
@@ -152,6 +153,8 @@ func (s *scope) flowOf(route int, share float64) blame.Flow {
 		f = blame.Flow{Symptom: blame.Absent}
 	} else if s.blocksTenant(common) {
 		f = blame.Flow{Symptom: blame.TenantBlocked}
+	} else if observation.IsUnauthenticated(s.model.Path, common.Reply) {
+		f = blame.Flow{Symptom: blame.Unauthenticated}
 	}
 	f.At = s.clearingTime(since)
 	f.IsPortOpen = s.isPortOpen(failures)

@@ -136,7 +136,7 @@ type Vote struct {
 	Usual time.Duration `json:"-"` // the median delivery time of the last few canaries that were not overdue
 
 	Reply  string `json:"reply,omitempty"`  // the reply to the newest refused canary, with its codes
-	Remote string `json:"remote,omitempty"` // the host that gave it, or that wrote the bounce
+	Remote string `json:"remote,omitempty"` // the host that gave it, if a bounce names it
 
 	// Error says why a server could not be reached or a mailbox could not be read. Only notifications quote it.
 	Error string `json:"-"`
@@ -149,6 +149,9 @@ type Vote struct {
 
 	// BlocksTenant is set if the domain's own provider refuses all outbound mail of the tenant, as after spam.
 	BlocksTenant bool `json:"blocks_tenant,omitempty"`
+
+	// IsUnauthenticated is set if outbound mail is refused because the domain fails SPF, DKIM or DMARC.
+	IsUnauthenticated bool `json:"-"`
 
 	// HasBadCertificate is set with Unreadable if the certificate of the mailbox's server is not accepted.
 	HasBadCertificate bool `json:"bad_certificate,omitempty"`
