@@ -59,6 +59,8 @@ type row struct {
 	keepsMail bool // every canary arrives in the end
 	isPartial bool // it hits some mail by chance, so its downtime and further tickets vary
 
+	hasOneOutside bool // as in the README; else the domain has two outside mailboxes
+
 	alert   []string // words of the only alert; nil: no alert
 	down    named    // the services with downtime
 	tickets []string // words of each ticket; there are no others
@@ -136,7 +138,15 @@ var gatewayRows = []row{
 	},
 }
 
+// failsSPF is the reply of policyd-spf, as a switch of a server.
+const failsSPF = "answer '550 5.7.23 Message rejected due to: SPF fail - not authorized' gateway"
+
 var dnsRows = []row{
+	{
+		name: "SPF broken", fault: "lab outside " + failsSPF, hasOneOutside: true,
+		alert: []string{"Check SPF and DKIM.", "mail.outside.test replies 550 5.7.23", "SPF fail"},
+		down:  named{outbound: dns},
+	},
 	{
 		name: "no MX", fault: "lab dns no-mx", tickets: []string{mxTicket},
 		alert: []string{inboundStops + dns + ".", "to none"}, down: named{inbound: dns},
@@ -278,7 +288,9 @@ func (r row) startFromInit(l *lab) *cluster {
 	const account = " --%[1]suser agent1@%[2]s --%[1]spassword env:PASSWORD --%[1]ssmtp %[3]s --%[1]simap %[3]s"
 	line += fmt.Sprintf(account, "", "customer.test", "mail.tenant.test")
 	line += fmt.Sprintf(account, "outside-", "outside.test", "mail.outside.test")
-	line += fmt.Sprintf(account, "outside2-", "second.test", "mail.second.test")
+	if !r.hasOneOutside {
+		line += fmt.Sprintf(account, "outside2-", "second.test", "mail.second.test")
+	}
 	if r.hasBypass {
 		line += " --bypass agent1@tenant.test"
 	}
