@@ -214,9 +214,10 @@ func (h *Host) completeOptions(o setup.Options) setup.Options {
 func (h *Host) tryRoutes(ctx context.Context, t setup.Trial, o setup.Options) error {
 	prober := daemon.Prober{Network: h.Network(), Log: slog.New(slog.DiscardHandler)}
 	_, isHost := h.KeyOf(t.Node)
+	isPortFree := h.Parts().Node == nil // otherwise the real command asks the daemon, which the tests of cmd play
 	routes, mailboxes, err := prober.Build(t.Node, func(r config.NodeRoute) bool {
 		isAtHand := !t.Node.Accounts[r.From].IsElsewhere && !t.Node.Accounts[r.To].IsElsewhere
-		canReceive := isHost || !t.Node.Accounts[r.To].IsRegions
+		canReceive := isHost && isPortFree || !t.Node.Accounts[r.To].IsRegions
 		return isAtHand && canReceive && slices.Contains(t.Routes, r.Name)
 	})
 	if err != nil {
