@@ -50,6 +50,16 @@ func TestDomainAddKeepsTheFileAndUsesItsOutsideAccounts(t *testing.T) {
 	})
 }
 
+func TestDomainAddAdvisesASecondOutsideAccount(t *testing.T) {
+	onInternet(t, func(h *host, _ *cluster.Internet) {
+		const advice = "is the only outside account of 2 domains at 2 providers"
+		h.want(exitOK, h.initInside()+relayFlags+" --outside-imap mail.outside-1.test")
+		h.edit("gateway: gateway.test", "gateway: acme")
+		h.want(exitOK, addShop, advice)
+		h.want(exitOK, "config check", advice)
+	})
+}
+
 func TestDomainAddWritesNothingAfterAFailure(t *testing.T) {
 	onInternet(t, func(h *host, n *cluster.Internet) {
 		h.want(exitFailure, addShop, "mailquorum init")

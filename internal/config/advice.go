@@ -29,6 +29,7 @@ func (c adviser) warnUnwiseSettings() {
 	c.warnAboutControls()
 	c.warnOfUnheardSilences()
 	c.warnOfPlainLogin()
+	c.warnOfSharedMailboxes()
 
 	c.warnOpenListener("http.listen", c.f.HTTP.Listen)
 	for name, g := range c.f.Regions {
@@ -66,6 +67,30 @@ func (c adviser) warnAboutOutside(at string, d *Domain) {
 	if !hasSender && slices.ContainsFunc(d.Outside, c.f.isRegions) {
 		c.warnf(at, "without an outside account that sends, inbound mail is not monitored, "+
 			"and a closed port 25 in most regions raises the same alert as an outage: add a relay")
+	}
+}
+
+// warnOfSharedMailboxes warns of each outside mailbox on which the domains of several providers depend. The text counts
+// the domains, so that it is news to `domain add` each time that one joins them.
+func (c adviser) warnOfSharedMailboxes() {
+	domainsOf := map[string][]string{} // by the name of their only outside account
+	for name, d := range c.f.Domains {
+		if len(d.Outside) == 1 && !c.f.isRegions(d.Outside[0]) && c.f.Accounts[d.Outside[0]].CanReceive() {
+			domainsOf[d.Outside[0]] = append(domainsOf[d.Outside[0]], name)
+		}
+	}
+
+	for account, domains := range domainsOf {
+		companies := map[string]bool{}
+		for _, name := range domains {
+			d := c.f.Domains[name]
+			companies[cmp.Or(d.Gateway, c.f.Accounts[d.Account].Provider)] = true
+		}
+		if len(companies) > 1 {
+			c.warnf(entry("accounts", account), "%s is the only outside account of %d domains at %d providers. "+
+				"If it stops passing mail on, that looks like an outage at each: add a second outside account at another company",
+				account, len(domains), len(companies))
+		}
 	}
 }
 

@@ -128,3 +128,27 @@ func TestTheSpellingOfALoginDoesNotDoubleItsLimit(t *testing.T) {
 		t.Errorf("one login sends %d messages a day", perDay)
 	}
 }
+
+func TestASecondOutsideAccountIsAdvisedForSeveralProviders(t *testing.T) {
+	ownGateway := func(i int) string { return fmt.Sprint("gateway: gate", i) }
+	for _, tt := range []struct {
+		name    string
+		gateway func(int) string
+		edits   []string
+		want    bool
+	}{
+		{"one mailbox", ownGateway, []string{"[one, two]", "[one]"}, true},
+		{"one provider", behindAcme, []string{"[one, two]", "[one]"}, false},
+		{"two mailboxes", ownGateway, nil, false},
+		{"a relay", ownGateway, []string{"[one, two]", "[one]", ", imap: mail.one.test", ""}, false},
+	} {
+		text := strings.NewReplacer(tt.edits...).Replace(string(manyDomains(3, 3, tt.gateway)))
+		f, err := Parse(FileName, []byte(text))
+		if err != nil {
+			t.Fatal(err)
+		}
+		if strings.Contains(f.Warnings.Error(), "one is the only outside account of 3 domains") != tt.want {
+			t.Errorf("%s: the warnings are %v, want the advice: %v", tt.name, f.Warnings, tt.want)
+		}
+	}
+}
