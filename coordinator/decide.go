@@ -388,6 +388,17 @@ func (d *decider) describeAlert(
 	return wording.Notification{}, vote.Table{}, false
 }
 
+// listBlindSpots is incident.Machine.ListBlindSpots, for all providers.
+func (d *decider) listBlindSpots() (spots []incident.BlindSpot) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+
+	for _, p := range d.providers {
+		spots = append(spots, p.machine.ListBlindSpots()...)
+	}
+	return spots
+}
+
 // isStillBlind reports whether the alert of a blind or unconfirmed incident is still true.
 func isStillBlind(m *incident.Machine, in api.Incident) bool {
 	if in.Subject.Kind() == api.SubjectUnconfirmed {

@@ -168,6 +168,8 @@ func (w *world) answer(topic string) any {
 		return m.deliveryFacts(m.Current().OnFurtherAlerts)
 	case "setup":
 		return m.setupFaults(m.result.Verdicts)
+	case "spots":
+		return m.ListBlindSpots()
 	case "untestable":
 		return m.untestable(m.result.Verdicts)
 	}

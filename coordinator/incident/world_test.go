@@ -34,11 +34,11 @@ var (
 
 	contacts = wording.Contacts{
 		Accounts: map[string]wording.MonitorAccount{
-			"post": {Address: "us@post.test", Provider: "post", Secret: "post", SendsAt: "smtp.post.test"},
-			"web":  {Address: "us@web.test", Provider: "web", SendsAt: "smtp.web.test"},
-			"box1": {Address: "box1@d1.test", Provider: "box", SendsAt: "smtp.box.test", ReadsAt: "imap.box.test"},
-			"box2": {Address: "box2@d1.test", Provider: "box"},
-			"box3": {Address: "box3@d1.test", Provider: "box"},
+			"post": {Name: "post", Address: "us@post.test", Provider: "post", Secret: "post", SendsAt: "smtp.post.test"},
+			"web":  {Name: "web", Address: "us@web.test", Provider: "web", SendsAt: "smtp.web.test"},
+			"box1": {Name: "box1", Address: "box1@d1.test", Provider: "box", SendsAt: "smtp.box.test", ReadsAt: "imap.box.test"},
+			"box2": {Name: "box2", Address: "box2@d1.test", Provider: "box"},
+			"box3": {Name: "box3", Address: "box3@d1.test", Provider: "box"},
 		},
 		Routes: map[string]wording.RouteAccounts{
 			"from-post": {From: "post", To: "box1"},

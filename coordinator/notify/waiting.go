@@ -25,6 +25,7 @@ func (p *Pipeline) ListWaitingAlerts(now time.Time) (waiting []api.WaitingAlert)
 		}
 
 		receipts := p.listAlertReceipts(j)
+		knowsCause := func(d *delivery) bool { return !d.isTicket && p.holdOf(d.alert()) == heard }
 		for _, d := range j.deliveries {
 			since, answer := findFailures(receipts, d.to)
 			if since.IsZero() || !firstAccepted(receipts, d.to).IsZero() || !p.ledger.isMissing(d) || p.checkNeeded(d) != Send {
@@ -35,7 +36,7 @@ func (p *Pipeline) ListWaitingAlerts(now time.Time) (waiting []api.WaitingAlert)
 				Destination: d.to.Name(),
 				Answer:      answer,
 				Since:       since.UTC(),
-				IsUnheard:   firstAccepted(receipts, nil).IsZero(),
+				IsUnheard:   firstAccepted(receipts, nil).IsZero() && !slices.ContainsFunc(j.deliveries, knowsCause),
 			}
 			if !slices.Contains(waiting, alert) { // a stand-in has several deliveries
 				waiting = append(waiting, alert)

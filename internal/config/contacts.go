@@ -46,7 +46,7 @@ func (f *File) addAccountContacts(c wording.Contacts, name string) {
 
 	describe := func(region string) wording.MonitorAccount {
 		login := a.loginOf(region)
-		described := wording.MonitorAccount{Address: cmp.Or(login.Address, login.Username), Provider: a.Provider}
+		described := wording.MonitorAccount{Name: name, Address: cmp.Or(login.Address, login.Username), Provider: a.Provider}
 		described.SendsAt, described.ReadsAt = cmp.Or(hostOf(a.Graph), a.SMTP), cmp.Or(hostOf(a.Graph), a.IMAP)
 		if a.OAuth == nil {
 			described.Secret = accountSecret(name, a, region)

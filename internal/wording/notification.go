@@ -201,6 +201,7 @@ type Contacts struct {
 
 // MonitorAccount is an account with which the monitor sends or reads test messages.
 type MonitorAccount struct {
+	Name     string // in the file
 	Address  string // or its user name, if it has no address
 	Provider string // its name in the file
 	Secret   string // the name of the file in secrets/ that holds its password; empty if it uses OAuth
