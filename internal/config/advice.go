@@ -30,6 +30,7 @@ func (c adviser) warnUnwiseSettings() {
 	c.warnOfUnheardSilences()
 	c.warnOfPlainLogin()
 	c.warnOfSharedMailboxes()
+	c.warnOfSeveralGateways()
 
 	c.warnOpenListener("http.listen", c.f.HTTP.Listen)
 	for name, g := range c.f.Regions {
@@ -90,6 +91,31 @@ func (c adviser) warnOfSharedMailboxes() {
 			c.warnf(entry("accounts", account), "%s is the only outside account of %d domains at %d providers. "+
 				"If it stops passing mail on, that looks like an outage at each: add a second outside account at another company",
 				account, len(domains), len(companies))
+		}
+	}
+}
+
+// warnOfSeveralGateways warns once of each mailbox provider whose outage would wake a team more than once. Incidents
+// are kept by gateway, and the domains without one have their own.
+func (c adviser) warnOfSeveralGateways() {
+	type audience struct{ provider, destination string }
+	first := map[audience]*Service{}
+	warned := map[string]bool{} // by provider
+	for _, s := range c.f.Services {
+		if s.Path == nil {
+			continue
+		}
+
+		provider := c.f.Accounts[c.f.Domains[s.Path.Domain].Account].Provider
+		for _, destination := range s.Alerts.Page {
+			a := audience{provider, destination}
+			first[a] = cmp.Or(first[a], s)
+			if first[a].Provider != s.Provider && !warned[provider] {
+				warned[provider] = true
+				c.warnf(entry("domains", s.Path.Domain), "%s has the mailboxes of domains that do not share a gateway. "+
+					"If it fails, %s gets an alert for each gateway: group them there if that is too many",
+					providers.Title(provider), destination)
+			}
 		}
 	}
 }

@@ -152,3 +152,23 @@ func TestASecondOutsideAccountIsAdvisedForSeveralProviders(t *testing.T) {
 		}
 	}
 }
+
+func TestAMailboxProviderBehindSeveralGatewaysIsWarnedOf(t *testing.T) {
+	const teams = "destinations: {red: {type: pagerduty}, blue: {type: pagerduty}}\nalerts: {page: [red]}\n"
+	for second, want := range map[string]int{
+		"gateway: acme":   0,
+		"gateway: zenith": 1,
+		"title: Direct":   1,
+
+		"gateway: zenith, alerts: {page: [blue]}": 0,
+	} {
+		text := manyDomains(3, 2, func(i int) string { return []string{"gateway: acme", second}[i] })
+		f, err := Parse(FileName, append(text, teams...))
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := strings.Count(f.Warnings.Error(), "gets an alert for each gateway"); got != want {
+			t.Errorf("with %s, there are %d such warnings, want %d: %v", second, got, want, f.Warnings)
+		}
+	}
+}
