@@ -16,16 +16,16 @@ var (
 		`\b((spf|dkim|dmarc)\W+(and |checks? )?)+(pass(ed)?|ok|none|neutral)\b|dkim-signature|users from spam|(\d+\.){3}\d+`)
 
 	otherReasons = regexp.MustCompile(
-		`\b(spam|unsolicited|virus|malware|score|rate|quota)\b|ratelimit|throttl|too many (e?mails|messages)`)
+		`\b(spam\w*|unsolicited|virus|malware|score|rate|quota)\b|ratelimit|throttl|too many (e?mails|messages)`)
 
 	// authenticationCodes are those of RFC 7372 section 3 without that for reverse DNS, and Microsoft's two.
 	authenticationCodes = regexp.MustCompile(`^5\.7\.(2[0-46]|509|515)$`)
 
 	authenticationWords = regexp.MustCompile(
-		`(spf|dkim|dmarc)\W+(policy|reject)|(due to|because of|by|per) (spf|dkim|dmarc)\b|unauthenticated e?mail|` +
+		`(spf|dkim|dmarc)\W+(policy|reject)|(due to|because of|by|per) (spf|dkim|dmarc)\b|unauthenticated e?mail from|` +
 			wordPairPattern(`spf|dkim|dmarc|sender policy framework`,
-				`(soft|hard)?fail\w*|invalid|bad|missing|violat\w+|permerror|unauthenticated|require[sd]|must|`+
-					`no (valid|passing)|(not|\w+n't) (pass|have|aligned|allow\w*|authori[sz]ed?|permit\w*)`))
+				`(soft|hard)?fail\w*|invalid|bad|missing|violat\w+|permerror|unauth\w+|require[sd]|must|`+
+					`no (valid|passing)|(not|\w+n['’]t) (pass|have|aligned|allow\w*|authori[sz]ed?|permit\w*)`))
 )
 
 // FailsAuthentication reports whether a reply refuses mail for good because its sender's domain fails SPF, DKIM or

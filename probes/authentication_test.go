@@ -10,6 +10,9 @@ func TestFailsAuthentication(t *testing.T) {
 		{550, "5.7.26", "It fails to pass SPF checks. To best protect our users from 550-5.7.26 spam, it is blocked"},
 		{550, "5.7.1", "Unauthenticated email from example.com is not accepted due to domain's 550-5.7.1 DMARC policy."},
 		{550, "5.7.30", "This mail has been blocked because DKIM does not pass."},
+		{550, "5.7.30", "Your email has been blocked because DKIM authentication didn’t pass for this message."},
+		// GoDaddy.
+		{550, "5.7.1", "SPF unauthorized mail is prohibited."},
 		// Microsoft.
 		{550, "5.7.509", "Access denied, sending domain example.com does not pass DMARC verification"},
 		{550, "5.7.515", "Access denied, sending domain EXAMPLE.JP doesn't meet the required authentication level."},
@@ -54,6 +57,8 @@ func TestOtherRefusalsDoNotFailAuthentication(t *testing.T) {
 		{554, "", "Transaction failed: Duplicate header 'DKIM-Signature'."},
 		{550, "", "Delivery failed at spf.example.com"},
 		{550, "", "Unauthenticated senders not allowed"},
+		{550, "5.7.1", "Unauthenticated mail relay not allowed"},
+		{550, "5.7.1", "Blocked by SpamAssassin: DKIM invalid"},
 		{535, "5.7.8", "Authentication failed"},
 	} {
 		if FailsAuthentication(reply) {

@@ -171,8 +171,9 @@ const HintOfFullMailbox = "the test mailbox is full: empty it, or raise its quot
 const HintOfSendingLimit = "the account has reached a sending limit: lower its daily_limit, or have the limit raised"
 
 // otherLimit matches a limit on something else than the number of messages that one account sends.
-var otherLimit = regexp.MustCompile(`\b(connections?|sessions?|logins?|threads?|commands?|errors|queue|capacity|` +
-	`size|storage|receiv\w+|incoming|inbound|unsolicited|reputation|tenant|organi[sz]ation|global|(server|system).wide)\b`)
+var otherLimit = regexp.MustCompile(`\b(connections?|sessions?|logins?|threads?|commands|errors|queue|capacity|busy|` +
+	`size|storage|receiv\w+|incoming|inbound|unsolicited|reputation|spf|dkim|` +
+	`tenant|domain|organi[sz]ation|global|(server|system).wide)\b`)
 
 // HintOfLimit is the advice for any other limit, such as one on logins or connections.
 const HintOfLimit = "the account has reached a provider limit: send or connect less often, or have the limit raised"

@@ -267,10 +267,12 @@ func TestOnlyASendingLimitAdvisesTheDailyLimit(t *testing.T) {
 			550 Outgoing mail quota exceeded
 			550 5.7.1 Email limit reached
 			550 You have reached your limit of 50 emails
-			550 Domain example.com has exceeded the max emails per hour (100/100) allowed
+			450 4.7.1 <DATA>: Data command rejected: Sending limit exceeded
 			451 4.7.1 Rate limit exceeded`},
 		{StageEnvelope, Throttled, HintOfLimit, `
 			421 4.7.0 Too many connections from your address
+			550 Domain example.com has exceeded the max emails per hour (100/100) allowed
+			421 4.7.27 Your email has been rate limited because SPF authentication didn't pass
 			450 4.2.1 This user is receiving mail at a rate that prevents further deliveries`},
 		{StageAuth, Throttled, HintOfLimit, `454 4.7.0 Too many login attempts, please try again later.`},
 		{StageRetrieve, Throttled, HintOfLimit, `NO [LIMIT] UID FETCH Rate limit hit.`},
