@@ -41,7 +41,7 @@ const (
 	// another route either.
 	TenantBlocked
 	// Unauthenticated means that outbound mail is refused because the domain fails SPF, DKIM or DMARC. That names the
-	// domain's DNS alone, and explains no failure of another route.
+	// domain's DNS alone, and explains only failures of other outbound routes.
 	Unauthenticated
 )
 
@@ -76,6 +76,7 @@ const (
 func Name(path *roster.Path, flows []Flow, mx MX) []roster.ProviderSet {
 	d := domain{path, flows, mx}
 	flows = d.withUnseenRefusals()
+	d.spreadUnauthenticated(flows)
 	suspects := make([]roster.ProviderSet, len(flows))
 	bySymptom := map[Symptom][]roster.ProviderSet{}
 	var certain []roster.ProviderSet // the suspects of the failures that leave no doubt about their place
@@ -174,6 +175,18 @@ func (d domain) withUnseenRefusals() []Flow {
 		}
 	}
 	return flows
+}
+
+// spreadUnauthenticated marks the outbound flows that began to fail together with one for which the domain's
+// authentication fails. Receivers treat such mail differently: some defer it, or refuse it without saying why.
+func (d domain) spreadUnauthenticated(flows []Flow) {
+	for i, f := range flows {
+		isOutbound := len(f.Crosses) > 1 && !d.isInbound(f)
+		explains := func(other Flow) bool { return other.Symptom == Unauthenticated && other.At.Sub(f.At).Abs() <= together }
+		if isOutbound && (f.Symptom == Refused || f.Symptom == Absent) && slices.ContainsFunc(d.flows, explains) {
+			flows[i].Symptom = Unauthenticated
+		}
+	}
 }
 
 // passesMail reports whether mail that was sent after some time has crossed a provider, and arrived.
