@@ -38,7 +38,7 @@ package incident
 //	x  its mail is refused      q  our account is over its quota          e  a proxy's error hides the result
 //	z  it is silent             m  it only reports that box1 refuses it   o  the outside accounts fail
 //	?  its controls fail        d  one canary has failed                  n  its port 25 is closed
-//	w  it waits for its first turn
+//	w  it waits for its first turn                                        O  as o, but they work again for another domain
 //
 // Two lines are about the coordinators:
 //
@@ -91,7 +91,7 @@ func (l line) allowedMarks() string {
 	case !serviceLabel.MatchString(l.subject):
 		return map[string]string{"host": ".zr", "peer": ".123456789"}[l.subject+l.detail]
 	case regionsLabel.MatchString(l.detail):
-		return "=.-xz?prqmdcueonw"
+		return "=.-xz?prqmdcueonwO"
 	}
 	return detailMarks[l.detail]
 }

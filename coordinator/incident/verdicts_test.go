@@ -46,6 +46,7 @@ var (
 		'd': {Reason: vote.Overdue},
 		'v': {Reason: vote.Starting},
 		'w': {Reason: vote.Starting},
+		'O': {Reason: vote.OutsideFails},
 		'z': {Reason: vote.NoData},
 		'e': {Reason: vote.NoData},
 		'o': {Reason: vote.OutsideFails},
@@ -73,7 +74,7 @@ var (
 // newBallot returns the ballot for a mark of a region's line. Our account is refused on the given route, if at all.
 func newBallot(s span, route string) verdict.Ballot {
 	b := verdict.Ballot{Fresh: s.mark != 'z', Vote: regionVotes[s.mark], IsVouched: s.mark == 'v'}
-	b.IsWaiting = s.mark == 'w'
+	b.IsWaiting, b.IsSenderRepaired = s.mark == 'w', s.mark == 'O'
 	if isOneOf(s.mark, "xdcupr") {
 		b.FailingSince = s.from
 	}

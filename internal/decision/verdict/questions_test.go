@@ -74,7 +74,7 @@ var questions = map[string]func(judgement) string{
 	"counts": func(j judgement) string {
 		return fmt.Sprintf("%d down, %d up, %d abstaining, %d silent", j.Down, j.Up, j.Abstain, j.Silent)
 	},
-	"first-turns": func(j judgement) string { return sayWhether(j.AwaitsFirstTurns(), "only waiting") },
+	"turns": func(j judgement) string { return sayWhether(j.AwaitsTurns(), "only waiting") },
 	"blind-now": func(j judgement) string {
 		return sayWhether(j.IsBlindNow(j.roster.Services[j.asked].Path), "blind now")
 	},

@@ -179,6 +179,8 @@ func (d *drawing) configureService(s *roster.Service, key, value string) {
 		if s.Path.Direction == roster.Outbound {
 			s.Path.Routes[0].Crosses = []int{theMailbox, theGateway, theMonitor}
 		}
+	case "accounts": // accounts=112: the outside account of each domain's first route, which has a daily limit
+		s.Routes[0].Reserves = []roster.Reserve{{Name: string(value[strings.Index(digits, s.Path.Domain)])}}
 	case "no-path": // the service is a single route, which belongs to no domain
 		s.Path = nil
 	default:
