@@ -76,7 +76,16 @@ func (m *Machine) updateBlindSpots(wasOpen bool) {
 	}
 }
 
+// extendBlindSpot records that a cause holds now. One that was over for Timing.Blind, while this coordinator ran,
+// begins anew: an alert from before does not tell of that.
 func (m *Machine) extendBlindSpot(service string, cause wording.BlindCause) {
+	isRecent := func(s BlindSpot) bool {
+		return s.Cause == cause && m.now.Sub(instant.Max(s.Until, m.running)) <= m.timing.Blind
+	}
+	if !slices.ContainsFunc(m.s.BlindSpots, isRecent) {
+		m.s.BlindSpots = slices.DeleteFunc(m.s.BlindSpots, func(s BlindSpot) bool { return s.Cause == cause })
+	}
+
 	since := m.now
 	for i, s := range m.s.BlindSpots {
 		switch {
@@ -120,7 +129,11 @@ func (w *view) findBlindCause(v *verdict.Verdict) wording.BlindCause {
 	case !v.IsMajority(isWorking):
 		return wording.BlindCause{IsHosts: true}
 	case u.FailingOutside != nil, u.Refusals == nil && v.Count(failsOutside) > 0:
-		return wording.BlindCause{Provider: nameCrossed(w.service(v.Service).Path, roster.Outside)}
+		cause := wording.BlindCause{Provider: nameCrossed(w.service(v.Service).Path, roster.Outside)}
+		if u.Refused != nil && u.Refused[0].Cause.Reason == vote.BouncedBack {
+			return cause.WithBounce(u.Refused[0].Cause.Reply)
+		}
+		return cause
 	case u.Refusals != nil:
 		return slices.MaxFunc(u.Refusals, byRegions).Cause()
 	case u.Obstacle != nil:

@@ -109,6 +109,8 @@ func (t Trouble) RouteTicket(faults []RouteFault) Notification {
 		problem = fmt.Sprintf("mail%s %s at its own servers.", far, f.predicate())
 		action = "Check its status page, and replace the account if this lasts."
 		contacts = contacts[1:]
+	}
+	if f.IsAtOutside || f.Direction == roster.Outbound && f.Cause.Reason == vote.BouncedBack && !f.Cause.IsUnauthenticated {
 		outlook = "This does not count as an outage of the domain. " +
 			"But if no test message gets through on any route, an alert will say that the monitor cannot test."
 	}

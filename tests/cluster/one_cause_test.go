@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"mailquorum/internal/api"
+	"mailquorum/tests/fake/mailsim"
 	"mailquorum/tests/fake/pagersim"
 )
 
@@ -226,7 +227,52 @@ func TestOneCauseOfManyProvidersEndsQuietly(t *testing.T) {
 		b.Outside1.SetDown(true)
 		b.wantAlertsAfter(70*time.Minute, 1)
 		b.Outside1.SetDown(false)
-		b.wantAlertsAfter(130*time.Minute, 1)
+		b.wantAlertsAfter(80*time.Minute, 1)
 		b.wantOneResolvedKey(b.Pager)
+	})
+}
+
+// One customer's bounces are not the cause of another's, nor of the trouble of the account that both use.
+func TestOneCauseIsNotEachBounceOfASharedAccount(t *testing.T) {
+	skipIfShort(t)
+	t.Parallel()
+	spam := mailsim.RcptReply("550 5.7.1 Message rejected as spam")
+	listed := mailsim.RcptReply("554 5.7.1 Client host blocked using zen.spamhaus.org")
+	for name, list := range map[string]func(*bubble, []*Server) []func(){
+		"outbound": func(b *bubble, _ []*Server) []func() {
+			return []func(){
+				func() { b.Outside1.Set(listed, "from:"+CustomerDomain(1)) },
+				func() { b.Outside1.Set(spam, "from:"+CustomerDomain(2)) },
+				func() { b.Outside1.SetDown(true) },
+			}
+		},
+		"inbound without Remote-MTA": func(b *bubble, servers []*Server) []func() {
+			b.Outside1.OmitRemoteMTA("mail.outside-1.test")
+			return []func(){
+				func() { servers[0].Set(spam, mailsim.In) },
+				func() { servers[1].Set(listed, mailsim.In) },
+				func() { b.must(b.Outside1.SetPassword("canary", "another")) },
+			}
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inWorld(t, ownServersFile(3), func(b *bubble) {
+				faults := list(b, b.startOwnServers(3))
+				b.startAlone(ownServersFile(3))
+				for i, fault := range faults {
+					fault()
+					b.wantAlertsAfter(35*time.Minute, i+1)
+				}
+			})
+		})
+	}
+}
+
+// Here the bounces of all customers do have one cause.
+func TestOneCauseIsASpamFilterThatRefusesEverybody(t *testing.T) {
+	withProviders(t, ownServersFile(3), 3, func(b *bubble, _ []*Server) {
+		b.Outside1.Set(mailsim.RcptReply("550 5.7.1 Message rejected as spam"), mailsim.In)
+		b.wantAlertsAfter(45*time.Minute, 1)
+		b.wantInNoPost("no alert is sent")
 	})
 }

@@ -106,8 +106,8 @@ const (
 	Out = "<out>" // mail to other domains
 )
 
-// Set sets the mode of some mail, or without users of all mail. A user may also be the IP address of
-// a client, a recipient's address or "@domain", In or Out. If several match, they win in that order.
+// Set sets the mode of some mail, or without users of all mail. A user may also be "from:domain", the IP address
+// of a client, a recipient's address or "@domain", In or Out. If several match, they win in that order.
 func (p *Provider) Set(mode Mode, users ...string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

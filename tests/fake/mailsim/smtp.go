@@ -154,7 +154,8 @@ func (s *smtpSession) findRecipient(to string) (r recipient, err error) {
 	}
 
 	_, domain, _ := strings.Cut(to, "@")
-	r = recipient{address: to, selectors: []string{s.remoteIP(), to, "@" + domain}}
+	_, sendingDomain, _ := strings.Cut(s.from, "@")
+	r = recipient{address: to, selectors: []string{"from:" + sendingDomain, s.remoteIP(), to, "@" + domain}}
 	switch {
 	case !p.isOwnAddress(to) && (relay == nil || !isTrusted):
 		return r, errRelay
