@@ -35,7 +35,7 @@ const (
 	forgetAfter   = 15 * time.Minute // without an attempt, an address starts anew
 
 	// costFactor times the duration of a failed check is added to its queue. So each of the two shared
-	// queues takes at most a tenth of a core, whatever the cost of the hashes.
+	// queues takes at most a tenth of a core, with hashes that cost up to a second (bcrypt's cost 14).
 	costFactor = 10
 
 	logGap   = 10 * time.Second // between lines of the log
@@ -146,7 +146,8 @@ func (g *Guard) verifyInTurn(r *http.Request, address string, hasWorked bool, ve
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if !isRight {
-		shared.next = shared.next.Add(costFactor * time.Since(began))
+		// A check can take seconds on a busy host. Without the upper bound, a single typo would then fill the queue.
+		shared.next = shared.next.Add(min(costFactor*time.Since(began), maxWait))
 		return ErrWrong
 	}
 	c.attempts--

@@ -63,6 +63,23 @@ func TestAFullQueueRefusesTheRightPasswordToo(t *testing.T) {
 	})
 }
 
+// On a busy host, the check of one password can take seconds.
+func TestOnePersonsTyposNeverFillAQueue(t *testing.T) {
+	for _, cost := range []time.Duration{60 * time.Millisecond, time.Second, 1300 * time.Millisecond, time.Minute} {
+		for _, typos := range []int{1, firstAttempts + 2} {
+			synctest.Test(t, func(t *testing.T) {
+				d := newDoor(cost)
+				for range typos {
+					d.try("192.0.2.1", "typo")
+				}
+				if err := d.try("192.0.2.1", "right"); err != nil {
+					t.Errorf("after %d typos whose check took %v: %v", typos, cost, err)
+				}
+			})
+		}
+	}
+}
+
 func TestClientAddress(t *testing.T) {
 	for _, c := range []struct{ peer, forwarded, want string }{
 		{"192.0.2.1:1", "", "192.0.2.1"},
