@@ -11,6 +11,7 @@ import (
 	"mailquorum/coordinator/records/history"
 	"mailquorum/coordinator/records/terms"
 	"mailquorum/coordinator/report"
+	"mailquorum/coordinator/view"
 	"mailquorum/internal/api"
 	"mailquorum/internal/decision/quorum"
 	"mailquorum/internal/roster"
@@ -61,7 +62,8 @@ func (rs *Records) incidentOfDomain(id, domain string) (part, whole api.Incident
 		return whole, whole, err
 	}
 
-	part, err = rs.counterFor(whole, rs.NewMeter(time.Now())).NarrowToDomain(whole, domain, time.Now())
+	counter := rs.counterFor(whole, rs.NewMeter(time.Now()))
+	part, err = view.ForReport(whole, domain, counter.Roster, counter, time.Now())
 	return part, whole, err
 }
 

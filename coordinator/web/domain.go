@@ -131,13 +131,13 @@ func (s *server) describeDomain(f frame, st api.Status, d api.Domain, view viewe
 
 // listIncidentsIn returns the domain's part of the incidents that overlap a range.
 func (s *server) listIncidentsIn(st api.Status, d api.Domain, r api.Range) (own []api.Incident) {
-	a := audience{status: st, domain: d.Name, days: s.source.Days(serviceNames(d.Services))}
+	reader := newReader(s.source, st, d.Name)
 	for _, in := range s.source.Incidents() {
 		if !r.Overlaps(api.Range{From: in.Onset, To: cmp.Or(in.Closed, st.Now)}) {
 			continue
 		}
-		if in = a.withInferred(in); slices.ContainsFunc(in.Services, a.has) {
-			own = append(own, st.WithRecovery(a.reduceForAdministrator(in)))
+		if part, ok := reader.ForOperator(in); ok {
+			own = append(own, st.WithRecovery(part))
 		}
 	}
 	return own

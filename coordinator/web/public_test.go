@@ -9,6 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"mailquorum/coordinator/view"
 	"mailquorum/internal/api"
 	"mailquorum/internal/decision/verdict"
 	"mailquorum/internal/roster"
@@ -52,7 +53,8 @@ func TestACustomersIncidentHasNothingOfAnother(t *testing.T) {
 
 	const service = "a.test-inbound"
 	in.Services = append(in.Services, service)
-	own, err := json.Marshal(in.ForCustomer(map[string]*roster.Path{service: {Domain: "a.test"}}))
+	st := api.Status{Services: []api.Service{{Name: service, Path: &roster.Path{Domain: "a.test"}}}}
+	own, err := json.Marshal(view.Reader{Domain: "a.test", Status: st}.ForPublic([]api.Incident{in}, nil))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -76,30 +76,20 @@ func (s *server) readStatus(r *http.Request) (api.Status, error) {
 		return st, err
 	}
 
-	a := audience{status: st, domain: domain, days: s.source.Days(serviceNames(st.Services))}
+	reader := newReader(s.source, st, domain)
 	st.Incidents = nil
 	for _, in := range s.source.Incidents() {
-		in = a.withInferred(in)
-		hasRoom := len(st.Incidents) < maxDomainIncidents || in.HasRecentBacklog(st.Now)
-		if slices.ContainsFunc(in.Services, a.has) && hasRoom {
-			st.Incidents = append(st.Incidents, a.reduceForAdministrator(in))
+		if len(st.Incidents) >= maxDomainIncidents && !in.HasRecentBacklog(st.Now) {
+			continue
+		}
+		if own, ok := reader.ForOperator(in); ok {
+			st.Incidents = append(st.Incidents, own)
 		}
 	}
 
-	st.Silences = a.keepOwnRemarks(st.Silences)
-	st.Announcements = a.keepOwnRemarks(st.Announcements)
+	st.Silences = reader.SelectRemarks(st.Silences)
+	st.Announcements = reader.SelectRemarks(st.Announcements)
 	return st, nil
-}
-
-// keepOwnRemarks returns the remarks that cover one of the audience's services, without the other services.
-func (a audience) keepOwnRemarks(all []api.Remark) (own []api.Remark) {
-	for _, r := range all {
-		if len(r.Services) == 0 || slices.ContainsFunc(r.Services, a.has) {
-			r.Services = a.keepOwn(r.Services)
-			own = append(own, r)
-		}
-	}
-	return own
 }
 
 func serviceNames(services []api.Service) (names []string) {

@@ -15,18 +15,6 @@ func updatesOf(in api.Incident, all []api.Remark) []api.Remark {
 	return slices.DeleteFunc(slices.Clone(all), func(r api.Remark) bool { return r.Incident != in.ID })
 }
 
-// writtenUpdates returns those that are meant for the audience, oldest first.
-func (a audience) writtenUpdates(in api.Incident) (list []publicUpdate) {
-	for _, r := range updatesOf(in, a.updates) {
-		if len(r.Services) > 0 && !slices.ContainsFunc(r.Services, a.has) {
-			continue
-		}
-
-		list = append(list, a.describeUpdate(r))
-	}
-	return list
-}
-
 func (a audience) describeUpdate(r api.Remark) publicUpdate {
 	u := publicUpdate{ID: r.ID, At: r.At, Text: a.hideOtherDomains(r)}
 	if r.Of != "" {
@@ -48,7 +36,7 @@ func (a audience) findLastWords(in api.Incident) (words []publicUpdate, rest api
 		domain, _ := in.DomainOfService(service)
 		return domain
 	}
-	for _, r := range slices.Backward(updatesOf(in, a.updates)) {
+	for _, r := range slices.Backward(updatesOf(in, a.Updates)) {
 		isMeant := func(service string) bool {
 			isOfDomain := func(named string) bool { return domainOf(named) == domainOf(service) }
 			return len(r.Services) == 0 || slices.ContainsFunc(r.Services, isOfDomain)

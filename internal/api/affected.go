@@ -110,3 +110,13 @@ func (in Incident) ShownDomains() []string {
 	domains, _ := in.AffectedDomains()
 	return domains
 }
+
+// filter returns a new list of the items that isWanted accepts.
+func filter[T any](list []T, isWanted func(T) bool) (kept []T) {
+	for _, item := range list {
+		if isWanted(item) {
+			kept = append(kept, item)
+		}
+	}
+	return kept
+}

@@ -62,14 +62,6 @@ func (in Incident) IsFalseAlarm() bool {
 	return in.FalseAlarm != nil && !in.FalseAlarm.Withdraws && in.IsDelivery() && !in.Closed.IsZero()
 }
 
-// bareFalseAlarm returns FalseAlarm without its author and reason, for a view that must not show them.
-func (in Incident) bareFalseAlarm() *Remark {
-	if !in.IsFalseAlarm() {
-		return nil
-	}
-	return &Remark{Kind: FalseAlarm}
-}
-
 // OverruledIncident is a false alarm in an SLA account.
 type OverruledIncident struct {
 	Incident string    `json:"incident"`

@@ -5,7 +5,6 @@ import (
 	"testing"
 
 	"mailquorum/internal/decision/vote"
-	"mailquorum/internal/roster"
 )
 
 // incidentSeenBy returns a closed outage in which each region has tested a domain of its own name.
@@ -58,8 +57,8 @@ func TestOnlyWhatAQuorumSawIsConfirmed(t *testing.T) {
 func TestRegionsAreCountedOverAllDomains(t *testing.T) {
 	missing := Mail{Sent: 5, Missing: 5}
 	in := incidentSeenBy([]string{"a", "b", "c"}, map[string]Mail{"a": missing, "b": missing})
-	if own := in.Confirmed().ForCustomer(map[string]*roster.Path{"a-inbound": nil}); !own.Confirmed().HasBacklog() {
-		t.Errorf("a domain that only one region has tested has no backlog: %+v", own.Tally)
+	if own := in.Confirmed().Backlogs["a-inbound"]; own.IsOver() {
+		t.Errorf("a domain that only one region has tested has no backlog: %+v", own)
 	}
 
 	in = incidentSeenBy([]string{"a", "b", "c"}, map[string]Mail{"b": missing})

@@ -4,8 +4,6 @@ import (
 	"maps"
 	"slices"
 	"time"
-
-	"mailquorum/internal/instant"
 )
 
 // Departure is a change of the configuration after which an incident could no longer follow one of its services. It
@@ -55,21 +53,4 @@ func (in Incident) LeftAt(service string) time.Time {
 func (in Incident) IsCutShort() bool {
 	hasStayed := func(service string) bool { return in.FiguresOf(service).Left.IsZero() }
 	return in.WasRemoved || len(in.Departures) > 0 && !slices.ContainsFunc(in.Services, hasStayed)
-}
-
-// closeAtDeparture ends one domain's part of an incident if all of its services have left. What the incident did
-// afterwards is about other domains.
-func (in *Incident) closeAtDeparture() {
-	var end time.Time
-	for _, service := range in.Services {
-		if in.LeftAt(service).IsZero() {
-			return
-		}
-		end = instant.Max(end, in.LeftAt(service))
-	}
-
-	in.State, in.Impacts = IncidentClosed, nil
-	in.Closed, in.Ended = end, end
-	in.Timeline = filter(in.Timeline, func(e Event) bool { return e.At.Before(end) })
-	in.Timeline = append(in.Timeline, Event{At: end, What: EventClosed})
 }
