@@ -219,6 +219,8 @@ func judge(owed []api.SLA) wording.SLAStanding {
 			IsMissed:  worst.Verdict == string(sla.Broken),
 			IsRunning: isRunning(worst),
 			Credit:    worst.Due,
+			Down:      worst.Down,
+			Inferred:  worst.Inferred,
 		})
 	}
 	return standing

@@ -251,3 +251,33 @@ func TestWithoutATargetNothingIsSaidOfOne(t *testing.T) {
 		wantNoTexts(t, name, strings.ToLower(markdownOf(NewSLAReport(may, all))), "credit", "sla met", "target")
 	}
 }
+
+func TestAClaimSaysHowManyMinutesAreInferred(t *testing.T) {
+	for name, c := range map[string]struct {
+		verdict, due string
+		inferred     int
+		want         string // "": nothing is called inferred
+	}{
+		"a credit":        {"broken", "a week", 30, "a week (30 of 50 minutes inferred from other domains)"},
+		"no known credit": {"broken", "", 30, "see the contract (30 of 50 minutes inferred from other domains)"},
+		"all measured":    {"broken", "a week", 0, ""},
+		"no claim":        {"kept", "", 30, ""},
+	} {
+		all := []api.SLA{{
+			Service: "own", Provider: "acme", Minutes: 1000, Up: 950, Down: 50, Inferred: c.inferred,
+			Promise: 99, Verdict: c.verdict, Due: c.due,
+		}, {Service: "other", Minutes: 1000, Up: 1000}}
+
+		// One domain's report has the claim at the top, by provider and by direction. That of several has one row.
+		for claims, d := range map[int]Document{3: NewSLAReport(may, all[:1]), 1: NewSLAReport(may, all)} {
+			if c.want == "" {
+				claims = 0
+			}
+			for _, text := range []string{markdownOf(d), htmlOf(t, d, "")} {
+				if !strings.Contains(text, c.want) || strings.Count(text, "inferred") != claims {
+					t.Errorf("%s: want %q, and the note %d times:\n%s", name, c.want, claims, text)
+				}
+			}
+		}
+	}
+}

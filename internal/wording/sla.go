@@ -108,6 +108,7 @@ type SLAMonth struct {
 	IsMet, IsMissed bool
 	IsRunning       bool   // the month is not over
 	Credit          string // that may be due; "": none
+	Down, Inferred  int    // the minutes of downtime, and the part of them that is inferred
 }
 
 // SLAStanding is how one provider did for one domain.
@@ -157,15 +158,28 @@ func (s SLAStanding) Credit() string {
 	case len(s.Months) == 0:
 		return ""
 	case len(due) == 0 && s.isMissed():
-		return "see the contract"
+		return "see the contract" + s.inferredNote()
 	case len(due) == 0 && s.IsUnclear():
 		return "unclear"
 	case len(due) == 0:
 		return "none"
 	case len(due) > 1:
-		return fmt.Sprintf("for %d months", len(due))
+		return fmt.Sprintf("for %d months", len(due)) + s.inferredNote()
 	}
-	return onlyIf(len(s.Months) > 1, "for "+due[0].Month.String()+", ") + due[0].Credit
+	return onlyIf(len(s.Months) > 1, "for "+due[0].Month.String()+", ") + due[0].Credit + s.inferredNote()
+}
+
+// inferredNote follows a claim, and says how much of its downtime is inferred. It is empty if none is. The claim is for
+// the months with a credit, or else for those that missed the target.
+func (s SLAStanding) inferredNote() string {
+	var down, inferred int
+	for _, m := range s.Months {
+		if m.Credit != "" || m.IsMissed && !s.hasCredit() {
+			down += m.Down
+			inferred += m.Inferred
+		}
+	}
+	return onlyIf(inferred > 0, fmt.Sprintf(" (%d of %s inferred from other domains)", inferred, Count(down, "minute")))
 }
 
 func (s SLAStanding) creditedMonths() []SLAMonth {
@@ -232,7 +246,8 @@ func (all SLAStandings) Met() string {
 
 // Credits says what may be due from whom. It is empty without a target.
 func (all SLAStandings) Credits() string {
-	due := all.describeEach(SLAStanding.hasCredit, func(s SLAStanding) string { return s.Provider + ": " + s.Credit() })
+	isListed := func(s SLAStanding) bool { return s.hasCredit() || s.inferredNote() != "" }
+	due := all.describeEach(isListed, func(s SLAStanding) string { return s.Provider + ": " + s.Credit() })
 	switch {
 	case due != nil:
 		return strings.Join(due, "; ")
@@ -246,11 +261,12 @@ func (all SLAStandings) Credits() string {
 
 // CreditFigure says in a word or two whether a credit may be due, and from whom.
 func (all SLAStandings) CreditFigure() (answer, providers string) {
-	if from := all.describeEach(SLAStanding.hasCredit, SLAStanding.name); from != nil {
+	describe := func(s SLAStanding) string { return s.Provider + s.inferredNote() }
+	if from := all.describeEach(SLAStanding.hasCredit, describe); from != nil {
 		return "May be due", "from " + And(from)
 	}
 	if slices.ContainsFunc(all, SLAStanding.isMissed) {
-		return "Unknown", "see the contract"
+		return "Unknown", all.Credits()
 	}
 	if all.HasUnclear() {
 		return "Unclear", ""

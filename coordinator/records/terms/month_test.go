@@ -218,3 +218,30 @@ func TestAWindowBeforeTheFirstCanaryChangesNothing(t *testing.T) {
 			a.Maintenance)
 	}
 }
+
+func TestOnlyCountedMinutesAreInferred(t *testing.T) {
+	at := func(minute int) time.Time { return monthStart.Add(time.Duration(minute) * time.Minute) }
+	for name, c := range map[string]struct {
+		state          downtime.State
+		suspects       []roster.Provider
+		rule           sla.Rule
+		down, inferred int
+	}{
+		"down":            {downtime.Down, []roster.Provider{acme}, sla.Rule{}, 10, 6},
+		"a failing share": {downtime.Losing, []roster.Provider{acme}, sla.Rule{}, 10, 6},
+		"delayed":         {downtime.Degraded, []roster.Provider{acme}, sla.Rule{}, 0, 0},
+		"undecided":       {downtime.Down, []roster.Provider{acme, outsider}, sla.Rule{}, 0, 0},
+		"too short":       {downtime.Down, []roster.Provider{acme}, sla.Rule{Shortest: time.Hour}, 0, 0},
+		"in maintenance":  {downtime.Down, []roster.Provider{acme}, sla.Rule{Maintenance: time.Hour}, 8, 4},
+	} {
+		spans := []downtime.Span{
+			{From: at(0), To: at(6), State: c.state, Suspects: c.suspects, IsInferred: true},
+			{From: at(6), To: at(10), State: c.state, Suspects: c.suspects},
+		}
+		judge := sla.ChargedTo(acme.Name)
+		a := sla.ComputeAccount(c.rule, at(0), sla.Minutes(spans, judge), []sla.Span{{From: at(0), To: at(2)}})
+		if got := countInferred(spans, judge, a.Runs); got != c.inferred || a.Down != c.down {
+			t.Errorf("%s: %d of %d minutes are inferred, want %d of %d", name, got, a.Down, c.inferred, c.down)
+		}
+	}
+}
