@@ -53,8 +53,8 @@ var quickBugs = []bug{
 	{
 		name:     "figures: a domain's page lists the incidents of other domains",
 		file:     "coordinator/web/domain.go",
-		old:      `slices.ContainsFunc(in.Services, a.has)`,
-		new:      `true`,
+		old:      `reader.ForOperator(in); ok`,
+		new:      `in, reader.Domain != ""; ok`,
 		packages: "./coordinator/web -short",
 		run:      "^TestADomainsPageHasOnlyItsOwnIncidentsOfThatTime$",
 	},
