@@ -221,7 +221,7 @@ func (rv *regionView) standingResult(now time.Time) vote.Vote {
 	for _, route := range s.routes.Members() {
 		l := r.lanes[route]
 		switch k := l.kind(); {
-		case (k == arrived || k == absent) && now.Sub(r.arrived) <= stands+l.newest().allowance:
+		case (k == arrived || k == absent) && now.Sub(r.goodNewsSince()) <= stands+l.newest().allowance:
 			// Other mail may overtake a canary.
 			return vote.Vote{Opinion: vote.Up}
 		case k == outsiders && rv.isOnlySlow(l, now):
@@ -241,6 +241,17 @@ func (rv *regionView) standingResult(now time.Time) vote.Vote {
 		}
 	}
 	return v
+}
+
+// goodNewsSince returns when the newest canary was sent that has arrived. A late one counts from its arrival, or else
+// each result of a long delay would have expired before it came.
+func (r *regionResults) goodNewsSince() time.Time {
+	if len(r.arrivals) > 0 {
+		if last := r.arrivals[len(r.arrivals)-1]; last.Latency > last.Overdue {
+			return instant.Max(r.arrived, last.at.Add(last.Latency))
+		}
+	}
+	return r.arrived
 }
 
 // isOnlySlow reports whether the relay or outside account of a route delays mail, but still delivers it within the
