@@ -79,7 +79,8 @@ func (g *Region) replay(now time.Time, c probes.Canary) {
 		return
 	}
 
-	g.pacer.Replay(r.ID, c.Sent, pace.HasUsedReserve(c), c.Outcome.HasArrived())
+	provesRoute := c.Outcome.HasArrived() && !g.observer.IsBeforeMove(r.ID, c.Sent)
+	g.pacer.Replay(r.ID, c.Sent, pace.HasUsedReserve(c), provesRoute)
 	if !c.Outcome.Open() {
 		r.greylist.recordCanary(c)
 		g.observer.RecordCanary(now, r.ID, c, false)

@@ -55,12 +55,8 @@ type customerTale struct {
 	broken string // the gateway that fails now, or ""
 	fault  mailsim.Mode
 
-	// joined is when a domain was last moved to the broken gateway. Its earlier arrivals interrupt the inference for the
-	// others, which is a limit in docs/design/turns.md.
-	joined time.Time
-
 	// left is when a domain was last taken from the broken gateway. Its failures go with it, so the state of the others
-	// can be unknown until further ones have had their turns. That is a limit of promise 4.
+	// can be unknown until further ones have had their turns.
 	left time.Time
 }
 
@@ -192,9 +188,7 @@ func (s *customerTale) move() {
 	before := c.domainLine()
 	c.gateway, c.changed = twoGateways[1-slices.Index(twoGateways, c.gateway)], time.Now()
 	s.tell("move", c.domain, "to", c.gateway)
-	if c.gateway == s.broken {
-		s.joined = time.Now()
-	} else {
+	if c.gateway != s.broken {
 		s.left = time.Now()
 	}
 	s.edit(before, c.domainLine())
@@ -266,7 +260,7 @@ func (s *customerTale) checkView(c *customerTruth) {
 		switch {
 		case !strings.HasPrefix(row.Name, "Incoming"), c.outages == nil:
 			want(!isDown, "no outage of "+row.Name)
-		case c.steadyFor() < noticedWithin, c.isFailing() && time.Since(s.joined) < noticedWithin:
+		case c.steadyFor() < noticedWithin:
 		case c.isFailing():
 			mayBeUnknown := !hasHadTurn || time.Since(s.left) < s.interval()
 			want(isDown || mayBeUnknown && row.Status != "operational", "an outage")
