@@ -35,6 +35,7 @@ func (o *Observer) forgetFuture(now time.Time) {
 // ForgetFuture sets the time of each change that lies in the future to now. Call it after loading the facts, since the
 // clock may have been set back.
 func (f *Facts) ForgetFuture(now time.Time) {
+	f.OldMXSeen = instant.Min(f.OldMXSeen, now)
 	for _, known := range f.Values {
 		known.At = instant.Min(known.At, now)
 	}

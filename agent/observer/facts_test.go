@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"math/rand/v2"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -32,6 +33,14 @@ func (h *history) arrive(n int, c probes.Canary) {
 		c.Route = "in"
 		c.Sent = h.now
 		h.RecordArrival(h.now, c, true)
+	}
+}
+
+func (h *history) restart(t *testing.T) {
+	saved, _ := json.Marshal(h.Facts)
+	h.Facts = Facts{}
+	if err := json.Unmarshal(saved, &h.Facts); err != nil {
+		t.Fatal(err)
 	}
 }
 
@@ -107,11 +116,7 @@ func TestTheLossOfTLSIsToldWhereAServerShowsItInAComment(t *testing.T) {
 
 func TestAChangeDuringARestartIsTold(t *testing.T) {
 	h := newHistory(Exchanger{10, "mx1.test"}, Exchanger{20, "mx2.test"})
-	saved, _ := json.Marshal(h.Facts)
-	h.Facts = Facts{}
-	if err := json.Unmarshal(saved, &h.Facts); err != nil {
-		t.Fatal(err)
-	}
+	h.restart(t)
 
 	h.RecordMX(h.now, []Exchanger{{20, "mx2.test"}, {10, "mx1.test"}})
 	h.wantTold(t, "after a restart, with the same MX records in another order")
@@ -138,6 +143,49 @@ func TestNewRecordsAreSuspectUntilMailUsesThem(t *testing.T) {
 	check("after mail through the old server", blame.Doubtful)
 	h.arrive(1, through("new.test", "ESMTPS"))
 	check("after mail through the new server", blame.Sound)
+}
+
+func TestRecordsThatChangeAfterAStopAreOnlyOneMoreSuspect(t *testing.T) {
+	// Each word takes a minute. "old", "new", "typo" and "none" are the answers to lookups.
+	for story, want := range map[string]blame.MX{
+		"stop old new":               blame.Doubtful,
+		"stop old restart new":       blame.Doubtful,
+		"stop old new restart new":   blame.Doubtful,
+		"stop old typo new":          blame.Doubtful,
+		"stop old new stop new":      blame.Doubtful,
+		"stop old none":              blame.Broken,
+		"stop typo":                  blame.Broken,
+		"typo stop typo":             blame.Broken,
+		"typo stop typo old":         blame.Broken,
+		"stop old new arrival new":   blame.Sound,
+		"stop old new arrival typo":  blame.Broken,
+		"stop old arrival stop typo": blame.Broken,
+	} {
+		h := newHistory(Exchanger{10, "old.test"})
+		var stopped time.Time
+		for _, event := range strings.Fields(story) {
+			h.now = h.now.Add(time.Minute)
+			switch event {
+			case "stop":
+				stopped = h.now
+			case "arrival":
+				stopped = time.Time{}
+				h.arrive(1, through(h.MX[0].Host, "ESMTPS"))
+			case "restart":
+				h.restart(t)
+			case "none":
+				h.RecordMX(h.now, nil)
+			default:
+				h.RecordMX(h.now, []Exchanger{{10, event + ".test"}})
+			}
+			if !stopped.IsZero() {
+				h.RecordStop(stopped)
+			}
+		}
+		if got := h.stateOfMX(h.now, stopped, roster.DefaultTiming()); got != want {
+			t.Errorf("the state of the MX records after %q = %d, want %d", story, got, want)
+		}
+	}
 }
 
 func TestADeadPreferredExchangerIsTold(t *testing.T) {
