@@ -38,6 +38,13 @@ func describeChange(w *view, service string, c vote.Change) string {
 	return wording.PathChange(c, path.Domain, bypassed)
 }
 
+// addsChangedDNS reports whether a service's new suspects add the domain's DNS, after its MX records have changed.
+func (o *outage) addsChangedDNS(x *member, named []roster.Provider) bool {
+	isAddedDNS := func(p roster.Provider) bool { return p.Kind == roster.DNS && !slices.Contains(x.Suspects, p) }
+	isOfMX := func(c vote.Change) bool { return c.Kind == vote.ChangedMX }
+	return slices.ContainsFunc(named, isAddedDNS) && slices.ContainsFunc(o.verdict(x.Service).Changes(), isOfMX)
+}
+
 // routeProviders returns the outside provider of a route, and the provider next to it on the path. It returns
 // false if the route has no outside end.
 func routeProviders(path *roster.Path, route string) (outside, next roster.Provider, ok bool) {

@@ -23,7 +23,7 @@ package incident
 //
 // Further lines add details to a service. In them, "." means all is well, and "-" that the last result stands.
 //
-//	in suspects  g gate (the default), m box, b both, . nobody
+//	in suspects  g gate (the default), m box, b both, d gate and the DNS, . nobody
 //	in route     x the route of post fails, o it fails at post's own servers, j it lands in junk, 2 both routes do
 //	in content   x content canaries fail, X and i as above, d one has failed, r the sender refuses them
 //	in box1      x that mailbox gets no mail, f it loses a part; box2 and box3 are the same
@@ -75,7 +75,7 @@ var (
 
 var detailMarks = map[string]string{
 	"":         ".kbovwd?-_xhuptsfl:XSLi",
-	"suspects": ".gmb",
+	"suspects": ".gmbd",
 	"route":    ".-xoj2",
 	"content":  ".-xXidr",
 	"box1":     ".-xf",

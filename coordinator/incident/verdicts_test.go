@@ -63,7 +63,8 @@ var (
 		't': {Reason: vote.Refused, BlocksTenant: true},
 	}
 	lostShares  = map[byte]float64{'s': 0, 'f': 0.1, 'l': 0.5}
-	suspectSets = map[byte][]roster.Provider{'g': {gate}, 'm': {box}, 'b': {gate, box}}
+	suspectSets = map[byte][]roster.Provider{'g': {gate}, 'm': {box}, 'b': {gate, box}, 'd': {gate, firstDNS}}
+	firstDNS    = roster.Provider{Kind: roster.DNS, Name: "d1.test"}
 	pathChanges = map[byte]vote.Change{
 		'm': {Kind: vote.ChangedMX, Old: "mx.gate.test", New: "mx2.gate.test"},
 		'i': {Kind: vote.IdleExchanger, New: "mx.gate.test"},

@@ -128,16 +128,20 @@ func (r *Roster) PeriodOf(service string) time.Duration {
 	return r.IntervalOf(service) * time.Duration(max(1, len(r.Senders(s))*s.TurnRoutes()))
 }
 
+// GroupKey identifies the service's group. It stays the same when other domains join or leave that.
+func (s *Service) GroupKey() string {
+	if s.Path == nil {
+		return s.Name
+	}
+	return fmt.Sprint(s.Path.Direction, " ", s.Provider, " ", s.Path.Companies(), s.TurnRoutes())
+}
+
 // Groups sorts the services into groups, as indexes into Services. The services of a group differ only in
 // their domain: their mail crosses the same companies in the same direction, so one fault can stop them all.
 func (r *Roster) Groups() (groups [][]int) {
 	byKey := map[string]int{}
 	for i, s := range r.Services {
-		key := s.Name
-		if s.Path != nil {
-			key = fmt.Sprint(s.Path.Direction, " ", s.Provider, " ", s.Path.Companies(), s.TurnRoutes())
-		}
-
+		key := s.GroupKey()
 		group, exists := byKey[key]
 		if !exists {
 			group = len(groups)
