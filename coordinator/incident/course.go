@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"mailquorum/internal/api"
 	"mailquorum/internal/decision/verdict"
 	"mailquorum/internal/instant"
 	"mailquorum/internal/roster"
@@ -155,13 +156,16 @@ func (o *outage) suspectsOf(service string, b verdict.Blockage) (suspects []rost
 	}
 
 	var longest time.Duration
-	for _, d := range slices.Concat(o.Earlier, o.Suspicions) {
-		if !slices.Contains(services, d.Service) {
-			continue
-		}
-		if overlap := instant.Min(cmp.Or(d.To, o.now), b.Until).Sub(instant.Max(d.From, b.From)); overlap >= longest {
-			longest = overlap
-			suspects = d.Suspects
+	for _, all := range [][]api.Suspicion{o.Earlier, o.Suspicions} {
+		for i := range all {
+			d := &all[i]
+			if d.From.After(b.Until) || !slices.Contains(services, d.Service) {
+				continue
+			}
+			if overlap := instant.Min(cmp.Or(d.To, o.now), b.Until).Sub(instant.Max(d.From, b.From)); overlap >= longest {
+				longest = overlap
+				suspects = d.Suspects
+			}
 		}
 	}
 	return suspects
