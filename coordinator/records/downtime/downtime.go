@@ -15,7 +15,8 @@
 //   - It is up as long as canaries keep arriving, and unknown otherwise.
 //
 // The same rules apply to all canaries of a group of like domains, each of which inherits the result from its own first
-// arrival on. [Assign] then adds the incidents, and whom they suspect.
+// arrival on. If the trouble hits only some of them, a domain's own canaries come first (selective.go). [Assign] then
+// adds the incidents, and whom they suspect.
 package downtime
 
 import (
@@ -23,12 +24,13 @@ import (
 	"time"
 
 	"mailquorum/internal/api"
+	"mailquorum/internal/decision/reach"
 	"mailquorum/internal/roster"
 )
 
 // RuleVersion numbers the rules of Measure. Raise it with each change of their results: coordinators then drop the
 // spans that they have saved, and measure the past anew.
-const RuleVersion = 5
+const RuleVersion = 6
 
 // State is what is known of a service's mail at some time.
 type State uint8
@@ -96,9 +98,11 @@ func Measure(in Input) map[string][]Span {
 	}
 
 	var group findings
+	var selective []reach.Trouble
 	working := withoutSetups(byService)
 	if len(working) > 1 {
-		group = mergeGroup(working, in.Stays).measure(nil)
+		all := mergeGroup(working, in.Stays)
+		group, selective = all.measure(nil), all.findSelective()
 	}
 
 	spans := map[string][]Span{}
@@ -108,6 +112,9 @@ func Measure(in Input) map[string][]Span {
 		own.untested = m.findUntested(in.IsEstablished[service])
 		own.down = own.down.without(m.findLulls(own.down, union(group.down, group.unreadable)))
 		own.unconfirmed = own.unconfirmed.without(m.findLulls(own.unconfirmed, union(group.down, group.unconfirmed)))
+		for _, t := range selective {
+			m.addCourse(&own, t, t.Courses[service], group)
+		}
 		spans[service] = paint(period{in.From.UnixMilli(), in.To.UnixMilli()}, own, group)
 	}
 	return spans
@@ -122,6 +129,11 @@ type findings struct {
 	unconfirmed      periods // the regions of one network had trouble, and no others could test
 	degraded, losing periods
 	silent           periods // nothing arrived although canaries were due, or since the regions could test again
+
+	// These are a domain's part in the troubles of its group that spare some domains.
+	stopped periods // its own mail was held or refused
+	assumed periods // it waited for the turn that showed this, or its mail is still missing
+	working periods
 }
 
 // measure takes the downtime of the mail's group. Failures in that time are explained, and are no failing share.
@@ -179,12 +191,15 @@ func paint(whole period, own, group findings) (spans []Span) {
 		Span
 	}{
 		{own.setup, Span{State: Unknown}},
-		{own.down, Span{State: Down}},
+		{own.down.without(own.working), Span{State: Down}},
 		{own.unreadable, Span{State: Down, IsUnreadable: true}},
 		{own.untested, Span{State: Unknown}},
-		{group.down, Span{State: Down, IsInferred: true}},
+		{own.stopped.without(group.blind), Span{State: Down}},
+		{group.down.without(own.working), Span{State: Down, IsInferred: true}},
 		{group.unreadable, Span{State: Down, IsUnreadable: true, IsInferred: true}},
 		{union(own.blind, group.blind, own.unconfirmed, group.unconfirmed), Span{State: Unknown}},
+		{own.assumed, Span{State: Down, IsInferred: true}},
+		{own.working, Span{State: Up}},
 		{group.losing.within(own.degraded), Span{State: Losing}},
 		{group.losing, Span{State: Losing, IsInferred: true}},
 		{own.losing.without(group.degraded), Span{State: Losing}},

@@ -11,6 +11,7 @@ import (
 	"mailquorum/internal/api"
 	"mailquorum/internal/decision/excuse"
 	"mailquorum/internal/decision/quorum"
+	"mailquorum/internal/decision/reach"
 	"mailquorum/internal/roster"
 )
 
@@ -169,10 +170,6 @@ func (m *mail) partOf(c canary) string {
 	return c.mailbox
 }
 
-// widespread is the number of domains or mailboxes in which mail must fail before all the others are assumed to fail
-// too.
-const widespread = 5
-
 // failsInParts reports whether some canaries have failed in n domains or mailboxes, or in all if there are fewer.
 func (m *mail) failsInParts(n int, canaries []canary) bool {
 	parts := map[string]bool{}
@@ -202,7 +199,7 @@ func (m *mail) markLocalFailures() {
 
 	for i, c := range m.canaries {
 		if c.isTimely() {
-			if run := m.canaries[afterTimely:i]; m.isGroup && len(run) > 0 && m.failsInParts(widespread, run) {
+			if run := m.canaries[afterTimely:i]; m.isGroup && len(run) > 0 && m.failsInParts(reach.Widespread, run) {
 				maps.DeleteFunc(streaks, func(_ way, s *streak) bool { return !s.isLocal })
 			}
 			lastTimely[c.region], afterTimely = i, i+1
