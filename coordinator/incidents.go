@@ -1,6 +1,7 @@
 package coordinator
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 	"time"
@@ -31,7 +32,7 @@ func ApplyTransition(in api.Incident, n incident.Transition) api.Incident {
 	in.Summary = n.Summary
 	in.Lead = n.Lead
 	in.Services = n.Services
-	in.DomainCount = max(in.DomainCount, n.DomainCount)
+	in.DomainCount = cmp.Or(n.DomainCount, in.DomainCount)
 	if n.DomainNames != nil { // a service that has left the roster has none, and keeps its earlier one
 		names := maps.Clone(n.DomainNames)
 		maps.Copy(names, in.DomainNames)

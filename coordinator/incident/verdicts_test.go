@@ -125,6 +125,9 @@ func (f *flow) judge(ro *roster.Roster, column int, mark byte, tried []string) *
 	}
 
 	v.Arrived, v.Latest, v.Share, v.Blockages = f.arrived, f.latest, f.share, slices.Clone(f.blockages)
+	for _, arrival := range f.arrivals {
+		v.Own.Arrival = instant.Max(v.Own.Arrival, arrival)
+	}
 	v.IsInDoubt, v.AwaitsMail = mark == 'd', mark == 'w'
 	if b := v.Blockage(); b != nil {
 		b.IsCurrent = v.IsQuorum((*verdict.Ballot).IsDown)
@@ -273,6 +276,8 @@ func (f *flow) addDetail(v *verdict.Verdict, detail string, s span) {
 			found.Cause.Reason = vote.Junked
 		}
 		v.ByRoute = append(v.ByRoute, verdict.Share{Finding: found, Failed: 1, IsOutsiders: s.mark == 'o'})
+	case detail == "own":
+		f.addOwn(&v.Own, s)
 	case detail == "content":
 		v.Content = f.describeContent(s.mark, found)
 	case strings.HasPrefix(detail, "box"):
@@ -297,6 +302,21 @@ func (f *flow) addDetail(v *verdict.Verdict, detail string, s span) {
 				b.Changes = append(b.Changes, change)
 			}
 		}
+	}
+}
+
+func (f *flow) addOwn(own *verdict.Own, s span) {
+	own.IsUnproven = isOneOf(s.mark, "uxUX")
+	if isOneOf(s.mark, "ux") {
+		own.TriedUntil = s.from.Add(15 * time.Minute)
+	} else {
+		own.Selective = f.timeOf(1)
+	}
+	if isOneOf(s.mark, "xX") {
+		own.Failures = new(f.newFinding(s, "a"))
+	}
+	if s.mark == 's' {
+		own.Works, own.IsSpared = own.Selective, true
 	}
 }
 

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"mailquorum/internal/decision/verdict"
 	"mailquorum/internal/roster"
 )
 
@@ -41,23 +42,35 @@ func (in Incident) DomainOfService(service string) (domain string, direction ros
 // It takes several domains to infer anything, so a copy of the incident with only one domain's services affects only
 // that.
 func (in Incident) AffectedDomains() (confirmed []string, affected int) {
-	for _, service := range in.Services {
-		domain, _ := in.DomainOfService(service)
-		confirmed = append(confirmed, domain)
-	}
-	slices.Sort(confirmed)
-	confirmed = slices.Compact(confirmed)
-
-	if len(confirmed) < 2 {
+	switch confirmed = in.domainsOf(in.Services); {
+	case len(confirmed) < 2:
 		return confirmed, len(confirmed)
+	case in.HasSpared: // DomainCount may be from before that was known
+		return confirmed, len(in.domainsOf(in.AllServices()))
 	}
 	return confirmed, max(len(confirmed), in.DomainCount)
+}
+
+func (in Incident) domainsOf(services []string) (domains []string) {
+	for _, service := range services {
+		domain, _ := in.DomainOfService(service)
+		domains = append(domains, domain)
+	}
+	slices.Sort(domains)
+	return slices.Compact(domains)
+}
+
+// IsWidespread reports whether the incident affects as many domains as make the trouble of a group.
+func (in Incident) IsWidespread() bool {
+	_, affected := in.AffectedDomains()
+	return affected >= verdict.MaxTried
 }
 
 // Inference describes a service for which an incident is inferred.
 type Inference struct {
 	From   string `json:"from"`             // one of the incident's Services, with the same providers and direction
 	Domain string `json:"domain,omitempty"` // only if the service's name does not show it
+	Spans  []Span `json:"spans,omitempty"`  // its own, only if its downtime differs from that of From
 }
 
 // Affects reports whether a service is among the incident's Services, or among those for which it is Inferred.
@@ -96,6 +109,14 @@ func (in Incident) TestedFor(service string) string {
 	return cmp.Or(in.Inferred[service].From, service)
 }
 
+// MeasuredFor returns the service whose spans hold for another: that itself, or else the one that was tested for it.
+func (in Incident) MeasuredFor(service string) string {
+	if in.Inferred[service].Spans == nil || in.IsFalseAlarm() {
+		return in.TestedFor(service)
+	}
+	return service
+}
+
 // IsShownBy reports whether a service's own test messages show the incident. Services has only the first few that did.
 // While some mail gets through, a message that is still awaited may just be under way.
 func (in Incident) IsShownBy(service string) bool {
@@ -106,9 +127,7 @@ func (in Incident) IsShownBy(service string) bool {
 
 // ShownDomains returns, sorted, the domains whose own test messages show the incident.
 func (in Incident) ShownDomains() []string {
-	in.Services = filter(in.CountedServices(), in.IsShownBy)
-	domains, _ := in.AffectedDomains()
-	return domains
+	return in.domainsOf(filter(in.CountedServices(), in.IsShownBy))
 }
 
 // filter returns a new list of the items that isWanted accepts.

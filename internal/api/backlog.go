@@ -119,14 +119,15 @@ func (s Status) RecentBacklogs() []Incident {
 // of many has only a few test messages during an outage, or none. Those say little about the rest of its mail, so it
 // shares the backlog of the others. Among a few domains, that is so only if it has at most one, which has not arrived.
 func (in Incident) BacklogsOf(services []string) map[string]Backlog {
-	shared := in.findSharedBacklogs()
+	groups := in.listGroupBacklogs()
 	isOver := in.Backlog().IsOver()
 
 	own := map[string]Backlog{}
 	for _, service := range services {
 		_, direction := in.DomainOfService(service)
 		b, wasTested := in.backlogOfService(service)
-		if all, isShared := shared[direction]; isShared {
+		if group, isShared := groups[direction]; isShared {
+			all := sumSharedBacklogs(group, in.FiguresOf(in.MeasuredFor(service)).Recovered)
 			isWaiting := !isOver && !all.IsOver()
 			b = b.Plus(Backlog{From: all.From, Until: all.Until, IsInferred: isWaiting})
 			b.MayHaveBounced = b.MayHaveBounced || isWaiting && all.MayHaveBounced
@@ -140,25 +141,45 @@ func (in Incident) BacklogsOf(services []string) map[string]Backlog {
 	return own
 }
 
-// findSharedBacklogs returns the backlog of each direction in which the incident is inferred. It leaves out the domain
-// that misses most mail, since that may have a fault of its own.
-func (in Incident) findSharedBacklogs() map[roster.Direction]Backlog {
-	shared := map[roster.Direction]Backlog{}
+// domainBacklog is the backlog of one domain of a group.
+type domainBacklog struct {
+	Backlog
+	recovered time.Time // zero while its mail fails
+}
+
+// listGroupBacklogs returns the domains' backlogs for each direction in which the incident is inferred.
+func (in Incident) listGroupBacklogs() map[roster.Direction][]domainBacklog {
+	groups := map[roster.Direction][]domainBacklog{}
 	for service := range in.Inferred {
 		_, direction := in.DomainOfService(service)
-		shared[direction] = Backlog{}
+		groups[direction] = nil
 	}
 
-	worst := map[roster.Direction]Backlog{}
 	for _, service := range in.CountedServices() {
 		_, direction := in.DomainOfService(service)
-		b, _ := in.backlogOfService(service)
-		if b.Missing() > worst[direction].Missing() {
-			b, worst[direction] = worst[direction], b
-		}
-		if sum, isShared := shared[direction]; isShared {
-			shared[direction] = sum.Plus(b)
+		if group, isShared := groups[direction]; isShared {
+			b, _ := in.backlogOfService(service)
+			groups[direction] = append(group, domainBacklog{b, in.FiguresOf(in.MeasuredFor(service)).Recovered})
 		}
 	}
-	return shared
+	return groups
+}
+
+// sameRepair is by how much the recoveries of domains may differ although they were repaired together.
+const sameRepair = 5 * time.Minute
+
+// sumSharedBacklogs returns the backlog that a domain with that recovery shares. It leaves out the domains that were
+// repaired later, and the one that misses most mail, since that may have a fault of its own.
+func sumSharedBacklogs(group []domainBacklog, recovered time.Time) (sum Backlog) {
+	var worst Backlog
+	for _, b := range group {
+		if !recovered.IsZero() && (b.recovered.IsZero() || b.recovered.Sub(recovered) > sameRepair) {
+			continue
+		}
+		if b.Missing() > worst.Missing() {
+			b.Backlog, worst = worst, b.Backlog
+		}
+		sum = sum.Plus(b.Backlog)
+	}
+	return sum
 }

@@ -114,9 +114,12 @@ func (in Incident) FiguresOf(service string) Figures {
 	return f
 }
 
-// SpansOf returns the spans of one service, oldest first.
+// SpansOf returns the spans of one service, oldest first. An inferred service may have none of its own.
 func (in Incident) SpansOf(service string) []Span {
-	return slices.DeleteFunc(slices.Clone(in.Spans), func(s Span) bool { return s.Service != service })
+	if own := in.Inferred[service].Spans; own != nil && !in.IsFalseAlarm() {
+		return slices.Clone(own)
+	}
+	return filter(in.Spans, func(s Span) bool { return s.Service == service })
 }
 
 // Longest returns the figures of the service with the longest downtime. A headline gives these.
@@ -139,6 +142,14 @@ func (in Incident) HasOneDowntime() bool {
 	longest := in.Longest().Downtime
 	return !slices.ContainsFunc(in.Services, func(service string) bool {
 		return in.FiguresOf(service).Downtime != longest
+	})
+}
+
+// WasUneven reports whether some domains of a group were down for clearly less time than others.
+func (in Incident) WasUneven() bool {
+	longest := in.Longest().Downtime
+	return in.IsWidespread() && slices.ContainsFunc(in.AllServices(), func(service string) bool {
+		return longest-in.FiguresOf(in.MeasuredFor(service)).Downtime > sameRepair
 	})
 }
 

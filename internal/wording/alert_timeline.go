@@ -50,9 +50,12 @@ func (t DeliveryTrouble) TimelineLine(event api.EventKind, before []MailFault, n
 	case api.EventReopened:
 		return paragraphOf(headline, t.longHold())
 	case api.EventRecovering:
+		if t.Untried != nil {
+			return paragraphOf("Mail is arriving again.", mayFlowAgain(t.Untried), t.departures())
+		}
 		return paragraphOf(Capitalize(t.remaining().allMail())+" is working again.", t.departures())
 	case api.EventClosed:
-		return t.closing()
+		return paragraphOf(t.closing(), mayFlowAgain(t.Untried))
 	}
 
 	if news.Stopped != nil {

@@ -43,6 +43,13 @@ func (rv *regionView) ballot(now time.Time, whole *scope) Ballot {
 		all := whole.viewOf(rv.region).opinion(now, service)
 		hasNoResult := b.Vote.Reason == vote.Starting || b.Vote.Reason == vote.NoData
 		switch {
+		case !s.own.Works.IsZero() && (&Ballot{Vote: all}).canTell():
+			// The domain's mail has arrived since this region last failed there.
+			isOutdated := b.Vote.Opinion != vote.Up && b.canTell() && b.Vote.Last.Before(s.own.Works)
+			if hasNoResult || isOutdated {
+				b.Vote = vote.Vote{Reason: vote.Starting}
+				b.IsVouched = true
+			}
 		case all.Opinion == vote.Down && (whole.isBlocked() || !whole.viewOf(rv.region).isDomainsOwn()):
 			b.Vote = all
 		case all.Opinion == vote.Up && (hasNoResult || b.Vote.Opinion != vote.Up && rv.isCoveredByGroup()):

@@ -49,6 +49,14 @@ var questions = map[string]func(judgement) string{
 	},
 	"suspects": formatSuspects,
 
+	// A domain's part in the trouble of its group.
+	"own": func(j judgement) string {
+		return joinParts(formatTime("works since ", j.Own.Works), sayIf(j.Own.IsSpared, "spared"),
+			sayIf(j.Own.IsUnproven, "unproven"))
+	},
+	"own-failures": func(j judgement) string { return formatTime("since ", cmp.Or(j.Own.Failures, &Finding{}).First) },
+	"tries":        func(j judgement) string { return formatTime("until ", j.Own.TriedUntil) },
+
 	// The content canaries.
 	"content-trouble": func(j judgement) string {
 		return joinParts(formatSpan(j.Content.Trouble), sayIf(j.Content.IsShare, "a share"))

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"mailquorum/internal/decision/observation"
+	"mailquorum/internal/decision/reach"
 	"mailquorum/internal/decision/vote"
 	"mailquorum/internal/roster"
 	"mailquorum/probes"
@@ -26,7 +27,8 @@ type scope struct {
 	// tested is when the newest canary was sent that has a result or may still get one, and resultDue is when that result
 	// should be known. They also count the canaries that failed in the trouble of the whole group.
 	tested, resultDue time.Time
-	latest            Latest // the newest good and bad news; set only in a scope that is part of no other
+	latest            Latest // the newest good and bad news; not set for a mailbox
+	own               Own    // set only in a domain that is part of a group
 
 	regions   []regionResults // each region's results, by its index in the roster
 	blockages []*blockage
@@ -52,7 +54,7 @@ func (s *scope) slowOf(c *sample) time.Duration {
 }
 
 // MaxTried is the number of domains or mailboxes in which mail must fail before all the others are assumed to fail too.
-const MaxTried = 5
+const MaxTried = reach.Widespread
 
 // heard returns the regions that send the scope's canaries, and are in contact with this node.
 func (s *scope) heard() (regions Set) {

@@ -1,0 +1,113 @@
+package incident
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"time"
+
+	"mailquorum/internal/decision/verdict"
+	"mailquorum/internal/instant"
+)
+
+// This file keeps an alert open until the last domain of a group works. Few follow-ups may be left by then, and a
+// domain may have a turn only every few hours. So once a quorum has confirmed the group's outage, and somebody has been
+// woken for it, a domain's own failures are enough to show that it is hit.
+
+// updateLeftBehind finds the services whose own mail has only failed since the outage of their group. Each counts as
+// blocked until its mail arrives, even when the verdict has forgotten that outage.
+func (o *outage) updateLeftBehind() {
+	o.amended = nil
+	if !o.isOpen() {
+		return
+	}
+
+	alerted := map[string]*member{} // by group
+	for _, x := range o.Members {
+		if best := alerted[x.Group]; x.AlertNumber > 0 && (best == nil || x.hasClearerCause(best)) {
+			alerted[x.Group] = x
+		}
+	}
+
+	found, amended := map[string]verdict.Finding{}, map[string]*verdict.Verdict{}
+	for _, service := range o.services {
+		v, like := *o.verdict(service), alerted[o.groups[service]]
+		f, isLeft := o.findLeftBehind(service, v.Own)
+		if !isLeft || like == nil {
+			continue
+		}
+
+		found[service] = f
+		o.leftSeen = o.now
+		if !v.IsBlocked() || v.Blockage().IsInferred(service) {
+			v.Blockages = []verdict.Blockage{{Finding: f, IsCurrent: true}}
+			v.Suspects = cmp.Or(v.Suspects, o.service(service).Path.SetOf(like.Suspects...))
+			amended[service] = &v
+		}
+	}
+	o.LeftBehind, o.amended = found, amended
+}
+
+// hasClearerCause reports whether a service has suspects, and fewer than another.
+func (x *member) hasClearerCause(other *member) bool {
+	return x.Suspects != nil && (other.Suspects == nil || len(x.Suspects) < len(other.Suspects))
+}
+
+// findLeftBehind returns a service's failures, and whether they continue the outage of its group. The first must be as
+// old as the deadline, so that a further canary has had time to show that it was chance.
+func (o *outage) findLeftBehind(service string, own verdict.Own) (verdict.Finding, bool) {
+	known, isKnown := o.LeftBehind[service]
+	isKnown = isKnown && own.Arrival.Before(known.Until)
+	if own.Failures == nil {
+		return known, isKnown
+	}
+
+	f := *own.Failures
+	isNew := own.IsUnproven && f.Until.After(o.Onset) && o.now.Sub(f.First) >= o.timing.Deadline
+	f.First = instant.Max(o.Onset, own.Selective)
+	if isKnown {
+		f.First = known.First
+	}
+	f.From, f.Cause.Since = f.First, f.First
+	return f, isKnown || isNew
+}
+
+// listUntried returns the services in the incident's groups that have had no arrival since the group's trouble.
+func (o *outage) listUntried() []string {
+	return slices.DeleteFunc(o.listInGroups(), func(service string) bool { return !o.verdict(service).Own.IsUnproven })
+}
+
+// listInGroups returns all services of the groups that the incident has hit.
+func (o *outage) listInGroups() []string {
+	isHit := map[string]bool{}
+	for _, x := range o.Members {
+		isHit[x.Group] = true
+	}
+	return slices.DeleteFunc(slices.Clone(o.services), func(service string) bool { return !isHit[o.groups[service]] })
+}
+
+// triesEnd returns until when the incident stays open for domains that have yet to be tried, or zero.
+func (o *outage) triesEnd() (end time.Time) {
+	for _, service := range o.listUntried() {
+		end = instant.Max(end, o.verdict(service).Own.TriedUntil)
+	}
+	return end
+}
+
+// countAffected returns the most domains that the incident has affected at once, or 0 if it was never inferred for any.
+// inferred has the services for which it is now. Domains that have turned out to be spared do not count.
+func (o *outage) countAffected(inferred map[string][]string) int {
+	most := o.MostDomains
+	if inferred != nil {
+		most = max(most, o.countDomains(slices.Concat(append(slices.Collect(maps.Values(inferred)), o.Services)...)))
+	}
+
+	isSpared := func(service string) bool {
+		own := o.verdict(service).Own
+		return own.IsSpared && !own.Selective.After(o.Opened)
+	}
+	if all := o.listInGroups(); slices.ContainsFunc(all, isSpared) {
+		most = min(most, o.countDomains(append(slices.DeleteFunc(all, isSpared), o.Services...)))
+	}
+	return most
+}
