@@ -7,6 +7,7 @@ import (
 	"mailquorum/coordinator/records/downtime"
 	"mailquorum/coordinator/records/history"
 	"mailquorum/coordinator/records/terms"
+	"mailquorum/internal/api"
 	"mailquorum/internal/panics"
 	"mailquorum/internal/roster"
 	"mailquorum/internal/sqlite"
@@ -26,6 +27,10 @@ type Meter struct {
 	digests   map[int64]int64 // see history.History.ReadDigests
 	firstDay  int64           // the start of the oldest of those days
 	bases     map[int64]int64 // by the start of a day; 0 while that may still change
+
+	// These are the incidents that were read last, since each domain of a group asks for the same.
+	incidents     []api.Incident
+	incidentRange api.Range
 }
 
 // NewMeter returns a meter for one report. There must be a history.
@@ -129,11 +134,17 @@ func (m *Meter) measureWithIncidents(service roster.Service, from, to time.Time)
 		return nil, err
 	}
 
-	incidents, err := m.Store.IncidentsBetween(from.Add(-downtime.Lead), to.Add(downtime.Lead))
-	for i := range incidents {
-		incidents[i].FalseAlarm = nil
+	if r := (api.Range{From: from.Add(-downtime.Lead), To: to.Add(downtime.Lead)}); r != m.incidentRange {
+		incidents, err := m.Store.IncidentsBetween(r.From, r.To)
+		if err != nil {
+			return nil, err
+		}
+		for i := range incidents {
+			incidents[i].FalseAlarm = nil
+		}
+		m.incidents, m.incidentRange = incidents, r
 	}
-	return downtime.Clip(m.Terms.Assign(spans, service.Name, incidents), from, to), err
+	return downtime.Clip(m.Terms.Assign(spans, service.Name, m.incidents), from, to), nil
 }
 
 // ReadLanes returns the summaries of a service's canaries in [from, to). It logs those that are damaged.

@@ -4,7 +4,10 @@ import (
 	"encoding/json"
 	"strings"
 	"testing"
+	"time"
 
+	"mailquorum/coordinator/view"
+	"mailquorum/internal/api"
 	"mailquorum/probes"
 )
 
@@ -66,6 +69,59 @@ func TestOneDomainsOwnFaultIsNotInferredForTheOthers(t *testing.T) {
 	}
 	if b := r.Incident.BacklogsOf([]string{other})[other]; !r.Incident.HasBacklog() || !b.IsOver() {
 		t.Errorf("the backlog of %s is %+v, want only a.example to have one", other, b)
+	}
+}
+
+// repair lets a domain's mail through from a time on.
+func (o *outage) repair(domain string, from time.Time) {
+	for i := range o.rows {
+		if c := &o.rows[i]; c.Service == domain+"-inbound" && c.HasFailed {
+			c.HasFailed, c.Latency = c.Sent.Before(from), max(0, from.Sub(c.Sent))+3*time.Second
+			c.Seen = c.Sent.Add(c.Latency)
+		}
+	}
+}
+
+func TestASparedDomainIsNotAffected(t *testing.T) {
+	o := newInferredOutage(5)
+	o.repair("g.example", at(11, 0, 0))
+	r, _ := o.report(t, "")
+	if in := r.Incident; in.Affects("g.example-inbound") || !in.Affects("f.example-inbound") {
+		t.Errorf("the incident is inferred for %v, want only f.example", in.Inferred)
+	}
+	wantTexts(t, "the report", markdownOf(NewIncidentReport(r)), "It affected 6 domains.")
+}
+
+func TestNobodyIsSparedBeforeTheHistoryShowsTheTrouble(t *testing.T) {
+	o := newInferredOutage(5)
+	for _, s := range o.roster.Services {
+		o.repair(s.Path.Domain, at(11, 0, 0))
+	}
+	if r, _ := o.report(t, ""); len(r.Incident.Inferred) != 2 {
+		t.Errorf("the incident is inferred for %v, want both other domains", r.Incident.Inferred)
+	}
+}
+
+func TestADomainThatIsRepairedEarlyHasItsOwnDowntimeAndBacklog(t *testing.T) {
+	o := newInferredOutage(5)
+	o.repair("g.example", at(11, 30, 0))
+	for i := range o.rows {
+		if c := &o.rows[i]; c.HasFailed && c.Service < "f" {
+			c.Outcome = probes.InFlight
+		}
+	}
+	r, _ := o.report(t, "")
+
+	for domain, want := range map[string]struct {
+		downtime   time.Duration
+		hasBacklog bool
+	}{"f.example": {50 * time.Minute, true}, "g.example": {18 * time.Minute, false}} {
+		s, _ := o.roster.Service(domain + "-inbound")
+		reader := view.Reader{Domain: domain, Status: api.Status{Services: []api.Service{{Name: s.Name, Path: s.Path}}}}
+		own, _ := reader.ForOperator(r.Incident)
+		if got := own.Longest().Downtime; got != want.downtime || own.HasBacklog() != want.hasBacklog {
+			t.Errorf("%s was down for %v, with the backlog %+v, want %+v", domain, got, own.Backlog(), want)
+		}
 	}
 }
 

@@ -172,6 +172,22 @@ func narrowTimeline(all []api.Event, isShared bool) (own []api.Event) {
 	return own
 }
 
+// withOwnRecovery returns the timeline of a group's incident. If the mail that is left in it has stopped only once, the
+// recoveries and relapses were those of other domains, and its own recovery replaces them.
+func withOwnRecovery(in api.Incident) []api.Event {
+	if in.Longest().Interruptions == 0 || in.HadPauses() {
+		return in.Timeline
+	}
+
+	own := filter(in.Timeline, func(e api.Event) bool {
+		return e.What != api.EventRecovering && e.What != api.EventReopened
+	})
+	if !in.Recovering.IsZero() {
+		own = append(own, api.Event{At: instant.Max(in.Recovering, in.Opened), What: api.EventRecovering})
+	}
+	return own
+}
+
 // narrowNotices returns the notices that the providers on a path have shown to a domain, without who else got them.
 func narrowNotices(all []api.ProviderNotice, domain string, path *roster.Path) (own []api.ProviderNotice) {
 	for _, n := range all {

@@ -60,6 +60,9 @@ func (r Reader) ForPublic(all []api.Incident, updates []api.Remark) Public {
 			}
 		case in.IsDelivery() && (hasAlerted || hasUpdate) && len(p.Incidents) < maxPublicIncidents:
 			if own, ok := r.forPage(in.Confirmed(), r.Domain == ""); ok {
+				if in.IsWidespread() {
+					own.Timeline = withOwnRecovery(own)
+				}
 				p.Incidents = append(p.Incidents, r.Status.WithRecovery(own))
 			}
 		}
@@ -127,14 +130,16 @@ func ForReport(in api.Incident, domain string, ro *roster.Roster, c Counter, now
 	return own, err
 }
 
-// newReportReader has a domain's services that an incident has counted. Each is hit while the one tested for it is.
+// newReportReader has a domain's services that an incident has counted. One without spans of its own is hit while the
+// one tested for it is.
 func newReportReader(in api.Incident, domain string, ro *roster.Roster) Reader {
 	r := Reader{Domain: domain}
 	for _, name := range in.CountedServices() {
 		if d, _ := in.DomainOfService(name); strings.EqualFold(d, domain) {
 			then, _ := ro.Service(name)
 			s := api.Service{Name: name, Path: then.Path}
-			if slices.ContainsFunc(in.Impacts, func(i api.Impact) bool { return i.Service == in.TestedFor(name) }) {
+			isHit := slices.ContainsFunc(in.Impacts, func(i api.Impact) bool { return i.Service == in.MeasuredFor(name) })
+			if isHit || slices.ContainsFunc(in.Inferred[name].Spans, func(s api.Span) bool { return s.To.IsZero() }) {
 				s.Incident = in.ID
 			}
 			r.Status.Services = append(r.Status.Services, s)
@@ -165,7 +170,8 @@ func (r Reader) withInferred(in api.Incident) api.Incident {
 	return out
 }
 
-// addInferred adds a service to out, with the level, the suspects and the downtime of the same mail of a tested domain.
+// addInferred adds a service to out, with the level and the suspects of the same mail of a tested domain. It gets that
+// domain's downtime too, unless its own differs.
 func addInferred(out *api.Incident, in api.Incident, s api.Service) {
 	tested := cmp.Or(in.Inferred[s.Name].From, findLike(in, s.Direction()))
 	isOnPath := func(p roster.Provider) bool { return maySuspect(in, s, p) }
@@ -189,8 +195,12 @@ func addInferred(out *api.Incident, in api.Incident, s api.Service) {
 		suspicion.Suspects = filter(suspicion.Suspects, isOnPath)
 		out.Suspicions = append(out.Suspicions, suspicion)
 	}
+
+	if len(in.SpansOf(s.Name)) > 0 {
+		tested = s.Name
+	}
 	for _, span := range in.SpansOf(tested) {
-		span.Service, span.IsInferred = s.Name, true
+		span.Service, span.IsInferred = s.Name, span.IsInferred || tested != s.Name
 		if span, ok := span.Until(in.LeftAt(s.Name)); ok {
 			out.Spans = append(out.Spans, span)
 		}

@@ -134,7 +134,8 @@ func TestAMovedDomainKeepsTheSuspectsOfItsOutage(t *testing.T) {
 func TestADomainsPageLinksToItsOwnDocuments(t *testing.T) {
 	wantPage(t, countedOutage(), "/?domain=d5.test", `reports/delivery/acme/3?domain=d5.test">Report<`,
 		"canaries/delivery/acme/3?domain=d5.test", "support/delivery/acme/3?domain=d5.test")
-	wantPage(t, countedOutage(), "/?domain=d0.test", "Report of all domains", "Test messages of all domains as CSV")
+	wantPage(t, countedOutage(), "/?domain=d0.test",
+		"Report of all affected domains", "Test messages of all affected domains as CSV")
 }
 
 func TestTheOverviewHasOnlyTheOutagesOfItsTime(t *testing.T) {
@@ -186,4 +187,20 @@ func TestADomainsUptimeIsThatOfItsWorstDirection(t *testing.T) {
 		{{Unknown: 24 * time.Hour}},
 	}, 24*time.Hour)
 	wantEqual(t, "uptime", uptime+" of "+monitored, "90 % of 20 hours; 4 h not monitored")
+}
+
+func TestAnUntriedDomainIsNotSaidToWorkAgain(t *testing.T) {
+	f := countedOutage()
+	f.status.Incidents[0].State = api.IncidentRecovering
+	for i := range f.status.Services {
+		if s := &f.status.Services[i]; s.Name == "d0.test-inbound" {
+			s.State, s.Incident = api.NotConfirmed, ""
+		} else if s.IsFailing() {
+			s.State = api.Recovering
+		}
+	}
+	wantPage(t, f, "/", "Mail is working again where it was tested")
+
+	f.status.Incidents = nil
+	wantPage(t, f, "/", "It is unknown whether mail works for d0.test", "they have sent none since an outage")
 }

@@ -205,10 +205,14 @@ func (s *server) answerIncident(f frame, st api.Status, in api.Incident) answer 
 	v := affected[0]
 	a.Tone = stateTones[v.State]
 	isOfOneDomain := !slices.ContainsFunc(affected, func(other api.Service) bool { return other.Domain() != v.Domain() })
+	isUntried := func(s api.Service) bool { return s.State == api.NotConfirmed && s.IsAffectedBy(in) }
 	switch {
 	case v.State == api.Recovering:
 		a.Where = ""
 		a.Headline = "Mail is working again for " + wording.NameAffected(domains, in)
+		if slices.ContainsFunc(st.Services, isUntried) {
+			a.Headline = "Mail is working again where it was tested"
+		}
 		waits := cmp.Or(v.Waits, "waiting for the regions to confirm the recovery")
 		a.Detail = "The incident closes by itself. It is " + waits + "."
 	case v.State == api.NotConfirmed:
@@ -299,6 +303,11 @@ func (s *server) listContacts(in api.Incident) (contacts []contact) {
 func describeUsers(in api.Incident, about map[string]ServiceInfo) (users []string) {
 	var others []string
 	for _, name := range in.Services {
+		isHit := slices.ContainsFunc(in.Impacts, func(i api.Impact) bool { return i.Service == name })
+		if !isHit && len(in.Impacts) > 0 && in.IsWidespread() { // it was repaired before the others
+			continue
+		}
+
 		info := about[name]
 		users = appendNew(users, info.Users)
 		if info.Users == "" {

@@ -105,7 +105,8 @@ func titleSpan(in api.Incident) string {
 	case in.Closed.IsZero():
 		return ""
 	case f.Interruptions > 0 && f.Downtime > 0:
-		return " for " + duration.Format(f.Downtime, duration.Words) + onlyIf(f.Interruptions > 1 || f.Share > 0, " in total")
+		return " for " + onlyIf(in.WasUneven(), "up to ") + duration.Format(f.Downtime, duration.Words) +
+			onlyIf(f.Interruptions > 1 || f.Share > 0, " in total")
 	case in.MeasuredLevel() == api.LevelOutage && !f.IsMeasured: // too briefly, or too few regions could tell
 		return onlyIf(f.Unknown == 0 && in.Mail.Sent > 0, " briefly")
 	case length == 0:
