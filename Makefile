@@ -9,7 +9,7 @@ export GOFLAGS := $(filter-out -trimpath,$(shell $(GO) env GOFLAGS 2>/dev/null))
 export RAPID_SEED ?= 1
 
 .PHONY: help go-version build package demo test stories promises race lint integration integration-install release-check cluster healthy-month race-all \
-	exim postgres prometheus oauth partitions truth-table timing resolvers turns filters imap-proxy postgrey powershell packaging vulnerabilities browser soak crash powercut bench bench-crowd bench-mesh bench-real fuzz search planted mutants sim examples clean
+	exim postgres prometheus oauth partitions truth-table timing resolvers turns stages filters imap-proxy postgrey powershell packaging vulnerabilities browser soak crash powercut bench bench-crowd bench-mesh bench-real fuzz search planted mutants sim examples clean
 
 help: ## list the targets
 	@awk -F':.*## ' '/^[a-z-]+:.*## / {printf "  %-14s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -91,7 +91,7 @@ integration-install:
 integration: integration-install ## play outages and kills on real servers, and the package on three hosts (Debian and root: installs Postfix, Dovecot, dnsmasq and nftables, and a small Debian into /var/cache/mailquorum-test)
 	$(REAL) -skip '^($(EXIM)|$(POSTGRES)|$(PROMETHEUS)|$(OAUTH)|$(PARTITIONS)|$(TRUTH_TABLE)|$(TIMING)|$(RESOLVERS)|$(TURNS)|$(FILTERS)|$(IMAP_PROXY)|$(POSTGREY)|$(PACKAGING)|TestSoak|TestCrowd)$$'
 
-RELEASE_CHECKS = demo cluster race-all exim postgres prometheus oauth partitions truth-table timing resolvers turns filters imap-proxy postgrey powershell packaging vulnerabilities browser crash powercut soak search fuzz planted sim
+RELEASE_CHECKS = demo cluster race-all exim postgres prometheus oauth partitions truth-table timing resolvers turns stages filters imap-proxy postgrey powershell packaging vulnerabilities browser crash powercut soak search fuzz planted sim
 release-check: ## run all that the gate (.ci/run) leaves out, even after a failure (hours; Debian and root); each part is a target too
 	$(MAKE) -j1 --keep-going $(RELEASE_CHECKS)
 
@@ -144,6 +144,9 @@ turns: integration-install ## let 100 domains take turns in virtual time, and 30
 	$(GO) test -timeout $(HANG) ./tests/cluster -run TestDomainsTakeTurns -customers 100
 	$(GO) test -timeout $(HANG) ./tests/scenario -run TestDomainsRecoverOverAnHour -domains 100
 	$(REAL) -run '^($(TURNS))$$'
+
+stages: ## measure outages that hit some of 24 or 100 domains, and are repaired in stages (half an hour of CPU); needs only Go
+	$(GO) test -timeout $(HANG) -v ./tests/scenario -run TestStages -stages
 
 filters: integration-install ## score test messages with Rspamd and SpamAssassin, check their PDF, and let Rspamd greylist it (installs both, Redis and qpdf)
 	$(LAB)/install.sh rspamd redis-server spamassassin qpdf

@@ -19,27 +19,34 @@ import (
 	"mailquorum/tests/fake/mailsim"
 )
 
-// TestSearchCustomers plays a service provider with a dozen domains behind two gateways. Twice, one gateway holds or
-// refuses inbound mail, and domains are added, removed and moved meanwhile. Each domain's public view, JSON and uptime
-// must agree with what the gateways did to its mail, and none may name another customer. Even seeds have the default
-// daily limits, with which a domain waits half an hour for its turn.
+// TestSearchCustomers plays a service provider with 14 domains behind two gateways. Twice, one gateway holds or refuses
+// inbound mail, and domains are added, removed and moved meanwhile. In a second play, a gateway spares some domains,
+// and is repaired in stages.
+//
+// Each domain's public view, JSON and uptime must agree with what the gateways did to its mail, and none may name
+// another customer. Even seeds have the default daily limits, with which a domain waits half an hour for its turn.
 func TestSearchCustomers(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
 	for i := range *searches {
 		seed := *firstOf + uint64(i)
-		t.Run(fmt.Sprint("seed-", seed), func(t *testing.T) {
-			t.Logf("to play it again: go test ./tests/cluster -run TestSearchCustomers -seed %d -v", seed)
-			s := &customerTale{random: rand.New(rand.NewPCG(seed, 12))}
-			inWorld(t, s.writeFile(seed%2 == 0), func(b *bubble) {
-				s.bubble = b
-				b.must(b.StartCluster(b.Context()))
-				time.Sleep(s.interval() + 2*time.Minute)
-				s.playOutage()
-				s.playOutage()
-				s.checkPast()
+		play := func(name string, outages ...func(*customerTale)) {
+			t.Run(fmt.Sprint(name, "/seed-", seed), func(t *testing.T) {
+				t.Logf("to play it again: go test ./tests/cluster -run TestSearchCustomers/%s -seed %d -v", name, seed)
+				s := &customerTale{random: rand.New(rand.NewPCG(seed, 12))}
+				inWorld(t, s.writeFile(seed%2 == 0), func(b *bubble) {
+					s.bubble = b
+					b.must(b.StartCluster(b.Context()))
+					time.Sleep(s.interval() + 2*time.Minute)
+					for _, playOne := range outages {
+						playOne(s)
+					}
+					s.checkPast()
+				})
 			})
-		})
+		}
+		play("all", (*customerTale).playOutage, (*customerTale).playOutage)
+		play("stages", (*customerTale).playStages)
 	}
 }
 
@@ -64,6 +71,7 @@ type customerTruth struct {
 	name, domain, gateway string
 	changed               time.Time // when it was last added or moved
 	isRemoved, isNew      bool
+	isExempt              bool        // its mail works although its gateway is broken
 	outages               []api.Range // of its inbound mail while it was monitored; the last may have no end
 }
 
@@ -95,10 +103,14 @@ func (s *customerTale) newCustomer(gateway string) *customerTruth {
 }
 
 func (s *customerTale) writeFile(hasDefaultLimits bool) string {
-	const domains = 12
-	file := strings.Replace(CustomersFile(domains), "gateway: acme", "gateway: zenith", domains/2)
+	const domains, atZenith = 14, 6
+	file := strings.Replace(CustomersFile(domains), "gateway: acme", "gateway: zenith", atZenith)
 	for i := range domains {
-		s.newCustomer(twoGateways[1-2*i/domains])
+		if i < atZenith {
+			s.newCustomer("zenith")
+		} else {
+			s.newCustomer("acme")
+		}
 	}
 	if hasDefaultLimits {
 		return file
@@ -119,6 +131,35 @@ func (s *customerTale) interval() (longest time.Duration) {
 }
 
 func (s *customerTale) tell(what ...any) { s.Log(time.Now().UTC().Format(time.TimeOnly), what) }
+
+// playStages spares one or two of Acme's eight domains, and repairs one or two of the others later than the rest.
+func (s *customerTale) playStages() {
+	s.broken, s.fault = "acme", mailsim.Hold
+	behind := slices.DeleteFunc(s.monitored(), func(c *customerTruth) bool { return c.gateway != s.broken })
+	s.random.Shuffle(len(behind), func(i, j int) { behind[i], behind[j] = behind[j], behind[i] })
+	exempt := func(n int) {
+		for i, c := range behind {
+			c.isExempt = i < n
+			if c.isExempt {
+				s.tell(c.domain, "works")
+			}
+		}
+		s.setFaults()
+	}
+
+	s.tell(s.broken, s.fault)
+	exempt(1 + s.random.IntN(2))
+	time.Sleep(noticedWithin) // until then, the outage may be inferred for the spared domains too
+	s.watch(4 * time.Minute)
+
+	exempt(len(behind) - 1 - s.random.IntN(2))
+	s.watch(noticedWithin + time.Minute)
+
+	s.tell(s.broken, "works")
+	s.broken = ""
+	exempt(0)
+	s.watch(closedWithin + time.Minute)
+}
 
 func (s *customerTale) playOutage() {
 	s.broken = twoGateways[s.random.IntN(2)]
@@ -144,7 +185,7 @@ func (s *customerTale) playOutage() {
 // setFaults lets the mail of the domains behind the broken gateway fail, and delivers that of all others.
 func (s *customerTale) setFaults() {
 	for _, c := range s.customers {
-		switch fails := c.gateway == s.broken && !c.isRemoved; {
+		switch fails := c.gateway == s.broken && !c.isRemoved && !c.isExempt; {
 		case fails && !c.isFailing():
 			s.Gateway.Set(s.fault, "@"+c.domain)
 			c.outages = append(c.outages, api.Range{From: time.Now()})
