@@ -1,6 +1,6 @@
 // Package integration tests what needs real processes: mail servers, systemd, packages, kills and
 // partitions. Rules and timing are tested in virtual time, in tests/cluster. Its tests need Debian
-// and root. The Makefile says which of them run for each change, and which before a release.
+// and root. They run for each change, except those that tests/release.mk keeps for a release.
 //
 //	provider.sh      a mail provider, Postfix and Dovecot, with a switch for each fault
 //	exim-courier.sh  the same with Exim and Courier
