@@ -15,7 +15,7 @@ import (
 	"testing"
 )
 
-// developerPaths are read only by developers, who have a glossary in docs/design.md.
+// developerPaths are read only by developers, who have a glossary in docs/design/map.md.
 var developerPaths = []string{
 	"docs/dependencies.md", "docs/design", "internal/testing/", "tests/",
 }
