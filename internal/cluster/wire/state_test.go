@@ -132,3 +132,25 @@ func TestWhatIsGoodNews(t *testing.T) {
 		}
 	}
 }
+
+func TestADomainAwaitsItsTurnOnlyIfItsDirectionWorksForAnother(t *testing.T) {
+	inbound, outbound := &roster.Path{Direction: roster.Inbound}, &roster.Path{Direction: roster.Outbound}
+	for name, c := range map[string]struct {
+		reason    vote.Reason
+		otherPath *roster.Path
+		otherVote vote.Opinion
+		want      bool
+	}{
+		"another domain works":         {vote.Starting, inbound, vote.Up, true},
+		"the other domain fails":       {vote.Starting, inbound, vote.Down, false},
+		"only another direction works": {vote.Starting, outbound, vote.Up, false},
+		"only a single route works":    {vote.Starting, nil, vote.Up, false},
+		"its mailbox cannot be read":   {vote.Unreadable, inbound, vote.Up, false},
+	} {
+		ro := &roster.Roster{Services: []roster.Service{{Path: inbound}, {Path: c.otherPath}}}
+		state := wire.NodeState{Votes: []wire.Vote{{Service: 0, Reason: c.reason}, {Service: 1, Opinion: c.otherVote}}}
+		if got := state.OnlyAwaitsTurn(ro, 0); got != c.want {
+			t.Errorf("%s: got %v, want %v", name, got, c.want)
+		}
+	}
+}

@@ -8,6 +8,9 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 	"pgregory.net/rapid"
+
+	"mailquorum/internal/roster"
+	"mailquorum/probes"
 )
 
 var start = time.Date(2026, 3, 2, 9, 0, 0, 0, time.UTC)
@@ -78,5 +81,25 @@ func TestAFloodDisplacesOnlyItsOwnRegion(t *testing.T) {
 	}
 	if got := all[0].Region; got != 0 {
 		t.Errorf("region of the oldest observation after a flood from region 1 = %d, want 0", got)
+	}
+}
+
+// Inbound mail comes from an outside account, so its SPF says nothing of the watched domain.
+func TestOnlyOutboundMailShowsThatTheDomainFailsSPF(t *testing.T) {
+	spf := probes.Reply{Code: 550, Enhanced: "5.7.23", Text: "SPF validation failed"}
+	unknown := probes.Reply{Code: 550, Enhanced: "5.1.1", Text: "User unknown"}
+	for _, c := range []struct {
+		path  *roster.Path
+		reply probes.Reply
+		want  bool
+	}{
+		{&roster.Path{Direction: roster.Outbound}, spf, true},
+		{&roster.Path{Direction: roster.Outbound}, unknown, false},
+		{&roster.Path{Direction: roster.Inbound}, spf, false},
+		{nil, spf, false},
+	} {
+		if got := IsUnauthenticated(c.path, c.reply); got != c.want {
+			t.Errorf("%q on the path %+v: got %v, want %v", c.reply, c.path, got, c.want)
+		}
 	}
 }
