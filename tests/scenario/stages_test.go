@@ -237,3 +237,43 @@ func TestStagesOverHalfADay(t *testing.T) {
 		}
 	})
 }
+
+// These are the opposite cases. One arrival proves nothing while everybody's mail is partly lost, or comes and goes,
+// so no domain may count as spared. One region's failures make no downtime for any of them.
+func TestStagesAreNotSeenInTroubleOfAll(t *testing.T) {
+	for _, row := range []struct {
+		name, events string
+		alerts       float64
+		least, most  float64 // the minutes of downtime of each domain
+	}{
+		{"loss", "+0m-+2h all:inbound drop share 30%", 1, 20, 50},
+		{"flapping", "+0m-+2h all:inbound hold cycle 5m 10m", 2, 30, 42},
+		{"flapping-refusals", "+0m-+2h all:inbound bounce 554 5.7.1 cycle 15m 15m", 2, 55, 64},
+		{"relapse", "+0m-+30m all:inbound hold\n+2h-+150m all:inbound hold", 2, 55, 62},
+		{"one-region", "+0m-+2h a:inbound drop", 0, 0, 0},
+	} {
+		for _, domains := range []int{24, 100} {
+			eachRow(t, row.name, domains, func(t *testing.T, seeds []uint64) {
+				for _, seed := range seeds[:2] {
+					s := groupStory(t, domains, seed, "until +3h\n"+row.events)
+					r := s.Run()
+					var f groupFigures
+					f.addAlerts(r, s.Begin)
+
+					meter := r.NewMeter()
+					down := make([]float64, domains)
+					for i := range down {
+						spans, _ := meter.Measure(inboundOf(i), s.Begin, s.End)
+						down[i] = minutesDown(spans, s.Begin, s.End)
+					}
+
+					least, most := slices.Min(down), slices.Max(down)
+					t.Logf("%s, seed %d: %v alerts, and %v to %v minutes", t.Name(), seed, f.alerts.sum, least, most)
+					if f.alerts.sum != row.alerts || least < row.least || most > row.most {
+						t.Errorf("want %v alerts, and %v to %v minutes", row.alerts, row.least, row.most)
+					}
+				}
+			})
+		}
+	}
+}
