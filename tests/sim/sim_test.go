@@ -24,6 +24,9 @@ func TestTargets(t *testing.T) {
 		slack  = 1.6
 	)
 	targets := slices.Concat(Targets(), TwoAccountTargets(), OneHostTargets(), VariantTargets(), WakingTargets())
+	for _, m := range ReadmeMonitors {
+		targets = append(targets, m.Targets()...)
+	}
 	if testing.Short() {
 		targets = targets[:2] // the total outages; make stories plays all
 	}

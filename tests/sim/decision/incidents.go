@@ -1,7 +1,6 @@
 package main
 
 import (
-	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -31,53 +30,79 @@ provider's notices, and [may open a ticket](status-page.md#what-the-providers-sa
 // fates counts what people are told of some incidents.
 type fates struct{ alert, ticket, notice, unseen int }
 
-func (f *fates) add(story *scenario.Scenario, plays, alerted, ticketed int) {
-	isInSight := !strings.Contains(story.Text, "# The reference file would probably not see it.")
+func (f fates) print(name string) {
+	fmt.Printf("| %s | %d | %d | %d | %d | %d |\n",
+		name, f.alert+f.ticket+f.notice+f.unseen, f.alert, f.ticket, f.notice, f.unseen)
+}
+
+// fatesByKind has the fates of each kind of incident.
+type fatesByKind map[string]fates
+
+func (counts fatesByKind) add(story *scenario.Scenario, plays, alerted, ticketed int) {
+	f := counts[kindOf(story)]
 	switch {
-	case isInSight && 2*alerted >= plays:
+	case isInSight(story) && 2*alerted >= plays:
 		f.alert++
-	case isInSight && 2*(alerted+ticketed) >= plays:
+	case isInSight(story) && 2*(alerted+ticketed) >= plays:
 		f.ticket++
 	case strings.Contains(story.Text, "# The provider announced it."):
 		f.notice++
 	default:
 		f.unseen++
 	}
+	counts[kindOf(story)] = f
 }
 
-func (f *fates) print(kind string) {
-	fmt.Printf("| %s | %d | %d | %d | %d | %d |\n",
-		kind, f.alert+f.ticket+f.notice+f.unseen, f.alert, f.ticket, f.notice, f.unseen)
+// print prints a row for each kind and one for all. Their names begin with prefix.
+func (counts fatesByKind) print(prefix string) {
+	var total fates
+	for _, kind := range slices.Sorted(maps.Keys(counts)) {
+		f := counts[kind]
+		f.print(prefix + kind)
+		total.alert += f.alert
+		total.ticket += f.ticket
+		total.notice += f.notice
+		total.unseen += f.unseen
+	}
+	total.print(prefix + "all")
 }
 
-func printIncidents() {
+func loadIncidents() []*scenario.Scenario {
 	stories, err := scenario.LoadStories("incidents")
 	if err != nil {
 		panic(err)
 	}
+	return stories
+}
 
+func kindOf(story *scenario.Scenario) string {
+	kind, _, _ := strings.Cut(strings.TrimPrefix(story.Text, "# kind: "), "\n")
+	return kind
+}
+
+func isReal(story *scenario.Scenario) bool { return !strings.HasPrefix(story.Name, "partial-") }
+
+// isInSight reports whether an incident can touch the mail of a single test mailbox and a single outside account.
+func isInSight(story *scenario.Scenario) bool {
+	return !strings.Contains(story.Text, "# The reference file would probably not see it.")
+}
+
+func printIncidents() {
 	n := max(1, *trials/100)
 	var rows strings.Builder
-	var total fates
-	byKind := map[string]*fates{}
-	for _, s := range stories {
-		kind, _, _ := strings.Cut(strings.TrimPrefix(s.Text, "# kind: "), "\n")
+	counts := fatesByKind{}
+	for _, s := range loadIncidents() {
 		alerted, ticketed := splitByNotification(sim.PlayIncident(s, *seed, n))
 		fmt.Fprintf(&rows, "| %s | %s | %d | %s | %d | %s |\n",
-			s.Name, kind, len(alerted), meanTime(alerted, sim.Alerted), len(ticketed), meanTime(ticketed, sim.Ticketed))
+			s.Name, kindOf(s), len(alerted), meanTime(alerted, sim.Alerted), len(ticketed), meanTime(ticketed, sim.Ticketed))
 
-		if !strings.HasPrefix(s.Name, "partial-") {
-			byKind[kind] = cmp.Or(byKind[kind], &fates{})
-			byKind[kind].add(s, n, len(alerted), len(ticketed))
-			total.add(s, n, len(alerted), len(ticketed))
+		if isReal(s) {
+			counts.add(s, n, len(alerted), len(ticketed))
 		}
 	}
 
 	fmt.Printf(incidentsIntroduction, n)
-	for _, kind := range slices.Sorted(maps.Keys(byKind)) {
-		byKind[kind].print(kind)
-	}
-	total.print("all")
+	counts.print("")
 
 	fmt.Print("\nHere is each of them, and some partial faults that are made up.\n\n",
 		"| incident | kind | plays with an alert | first alert after | plays with only a ticket "+

@@ -40,6 +40,7 @@ func main() {
 	}{
 		{"downtime", printDowntime}, {"years", printYears}, {"replay", printReplay}, {"domains", printDomains},
 		{"more", printMore}, {"chance", printChance}, {"bounces", printBounces}, {"incidents", printIncidents},
+		{"readme", printReadmeMonitors},
 	} {
 		if isChosen(section.name) && !*show {
 			section.print()
