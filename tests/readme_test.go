@@ -63,6 +63,48 @@ func (f figures) healthyRow() string {
 	return fmt.Sprintf("| %s days without an outage | %s, and %s tickets |\n", days, alerts, counts[2])
 }
 
+// readmeSummary returns what the README says of its own two setups. Except for the false alerts, it gives one figure
+// for both, so they must agree.
+func (f figures) readmeSummary() string {
+	const oneHost, threeHosts = "two mailboxes, one host", "two mailboxes, three hosts"
+	one, three := f.cells(oneHost+" |"), f.cells(threeHosts+" |") // the name, days, incidents and alerts
+	if three[3] != "0" {
+		f.Errorf("three hosts have sent %s false alerts", three[3])
+	}
+
+	summarize := func(monitor string) string {
+		return fmt.Sprintf("Stuck mail gave %s. In %s healthy days, one host sent %s false alerts, and three hosts sent none. %s",
+			f.outcome(monitor+": all held"), one[1], one[3], f.describeIncidents(monitor))
+	}
+	if summarize(oneHost) != summarize(threeHosts) {
+		f.Errorf("the README must tell its setups apart:\n%s\n%s", summarize(oneHost), summarize(threeHosts))
+	}
+	return summarize(oneHost)
+}
+
+// describeIncidents says which of the public incidents a monitor sees.
+func (f figures) describeIncidents(monitor string) string {
+	const incidents, alerts, tickets = 1, 2, 3
+	sum := func(column int, kinds ...string) (total int) {
+		for _, kind := range kinds {
+			n, _ := strconv.Atoi(f.cells(monitor + ": " + kind + " |")[column])
+			total += n
+		}
+		return total
+	}
+
+	ofEverybody := []string{"total", "delay", "on and off", "logins"}
+	if sum(alerts, ofEverybody...) != sum(incidents, ofEverybody...) {
+		f.Errorf("%s: an incident of everybody's mail is missed", monitor)
+	}
+
+	const share = "share of mail"
+	return fmt.Sprintf("Of %d public incidents, we estimate that it would have sent an alert for %d, and a ticket for %d. "+
+		"It sees all %d in which everybody's mail stopped or was delayed, and %d of %d that affected a share of the mail.",
+		sum(incidents, "all"), sum(alerts, "all"), sum(tickets, "all"),
+		sum(incidents, ofEverybody...), sum(alerts, share)+sum(tickets, share), sum(incidents, share))
+}
+
 func TestTheReadmeHasTheSimulatorsFigures(t *testing.T) {
 	read := func(path string) string {
 		text, err := os.ReadFile(path)
@@ -91,14 +133,8 @@ func TestTheReadmeHasTheSimulatorsFigures(t *testing.T) {
 	want += fmt.Sprintf("\nWe replayed %s public incidents, and estimate that this setup would have sent an alert for %s, and a ticket for %s. "+
 		"Another %s would have shown only in the provider's own notices, and %s not at all.\n", all[1], all[2], all[3], all[4], all[5])
 
-	healthy := strings.Split(strings.Trim(f.healthyRow(), "| \n"), " | ")
-	alerts, _, _ := strings.Cut(healthy[1], ",")
-	summary := fmt.Sprintf("Stuck mail gave %s, and %s gave %s. "+
-		"Of %s public incidents, we estimate that it would have sent an alert for %s, and a ticket for %s.",
-		f.outcome("all held"), healthy[0], alerts, all[1], all[2], all[3])
-
-	unwrap := strings.NewReplacer("\n", " ").Replace
-	for page, want := range map[string]string{"docs/reference-file.md": want, "README.md": summary} {
+	unwrap := func(text string) string { return strings.Join(strings.Fields(text), " ") }
+	for page, want := range map[string]string{"docs/reference-file.md": want, "README.md": f.readmeSummary()} {
 		if !strings.Contains(unwrap(read("../"+page)), unwrap(want)) {
 			t.Errorf("by docs/decision.md, %s must say:\n%s", page, want)
 		}
