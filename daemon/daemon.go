@@ -108,6 +108,7 @@ func Run(ctx context.Context, o Options) error {
 		Options:     o,
 		configState: planner.configState,
 		port:        keptPort{network: o.Network},
+		mainPort:    keptPort{network: o.Network},
 		publicPort:  keptPort{network: o.Network},
 	}
 	log := newLogBuffer(o.Stderr)

@@ -26,7 +26,7 @@ import (
 // script that waits for it can use the others at once.
 func (p *process) startServers(a *assembly) error {
 	n := a.plan.node
-	l, err := p.Network.listen(n.Region.Listen)
+	l, err := p.mainPort.listen(n.Region.Listen)
 	if err != nil {
 		return fmt.Errorf("listening for HTTP: %w. Choose another address with http.listen, or the region's listen", err)
 	}

@@ -82,6 +82,7 @@ type process struct {
 	lastBoot uint64 // of that run
 
 	lastStates coordinator.LastStates // of that run
+	mainPort   keptPort
 	publicPort keptPort
 }
 
@@ -148,6 +149,7 @@ func (p *process) keepLastStates(a *assembly) {
 
 // assemble builds the node with its jobs, and opens its ports.
 func (p *process) assemble(ctx context.Context, a *assembly) error {
+	p.mainPort.keepAt(a.plan.node.Region.Listen)
 	if a.plan.has(roster.Coordinator) {
 		p.publicPort.keepAt(a.plan.node.File.HTTP.PublicListen)
 	} else {
@@ -275,6 +277,7 @@ func (p *process) openJournal(log *slog.Logger) (err error) {
 
 func (p *process) close(log *slog.Logger) (err error) {
 	p.port.close()
+	p.mainPort.close()
 	p.publicPort.close()
 	if p.journal != nil {
 		err = p.journal.Close()

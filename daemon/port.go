@@ -9,8 +9,8 @@ import (
 )
 
 // keptPort keeps a port open while the node reloads, so that a client only waits a moment. A mail server that finds the
-// receiver's port closed may stay away for an hour, and a reader of the public view would get an error. It is safe for
-// concurrent use.
+// receiver's port closed may stay away for an hour, and Nagios or a reader of the public view would get an error. It is
+// safe for concurrent use.
 type keptPort struct {
 	network Network
 
