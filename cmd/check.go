@@ -24,7 +24,6 @@ import (
 	"mailquorum/daemon"
 	"mailquorum/internal/config"
 	"mailquorum/internal/roster"
-	"mailquorum/internal/secret"
 	"mailquorum/probes/control"
 	"mailquorum/probes/oauth"
 	"mailquorum/setup"
@@ -90,12 +89,6 @@ WARNING, 2 for CRITICAL and 3 for UNKNOWN.`,
 			}
 			if err == nil && otherMailbox != "" && output == "nagios" {
 				err = usageErrorf("--other-mailbox cannot be combined with --output nagios")
-			}
-
-			if err != nil && output == "nagios" {
-				line, _, _ := strings.Cut(err.Error(), "\n")
-				fmt.Fprintf(cmd.OutOrStdout(), "MAILQUORUM UNKNOWN - %s\n", secret.RedactText(line))
-				return exitError{code: 3} // Nagios reads only standard output
 			}
 			if err != nil {
 				return err

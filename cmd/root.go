@@ -21,6 +21,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"mailquorum/agent/check"
 	"mailquorum/cmd/wizard"
 	"mailquorum/daemon"
 	"mailquorum/internal/api"
@@ -29,8 +30,7 @@ import (
 	"mailquorum/probes/smtp"
 )
 
-// Exit codes of every command but `check --output nagios`, which has those of
-// Nagios.
+// Exit codes of every command. With --output nagios, those of Nagios apply instead.
 const (
 	exitOK          = 0
 	exitFailure     = 1
@@ -102,6 +102,11 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 		if exit.err == nil {
 			return code
 		}
+	}
+
+	if asksForNagios(args) { // Nagios reads only standard output, and would take exitUsage for CRITICAL
+		fmt.Fprintln(stdout, check.NagiosLine(check.NagiosUnknown, secret.RedactText(err.Error()), nil))
+		return check.NagiosUnknown
 	}
 
 	writeError(stderr, err)

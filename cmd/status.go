@@ -14,6 +14,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"mailquorum/agent/check"
 	"mailquorum/internal/api"
 	"mailquorum/internal/decision/blame"
 	"mailquorum/internal/decision/vote"
@@ -23,9 +24,9 @@ import (
 )
 
 // addQueryFlags adds the flags of commands that ask a coordinator.
-func addQueryFlags(cmd *cobra.Command, c *client, output *string) {
+func addQueryFlags(cmd *cobra.Command, c *client, output *string, moreFormats ...string) {
 	c.addFlags(cmd, 10*time.Second)
-	choiceFlag(cmd, output, "output", "table", "json")
+	choiceFlag(cmd, output, "output", append([]string{"table", "json"}, moreFormats...)...)
 }
 
 func newStatus() *cobra.Command {
@@ -36,7 +37,12 @@ func newStatus() *cobra.Command {
 		Short: "Show the state of the domains and of the monitor's hosts",
 		Long: `Shows a line for each domain, the troubled ones first, and then whatever needs attention.
 With a domain it shows only that one, and what each region sees of it.
-Exits 0 if all mail is working, 1 if not, and 3 if the coordinator does not answer.`,
+Exits 0 if all mail is working, 1 if not, and 3 if the coordinator does not answer.
+
+With --output nagios it exits 2 (CRITICAL) while an alert is open, and 1 (WARNING) while a
+ticket is, even if they have no destination. Trouble that is silenced, or too short so far
+for either, is 0 (OK). Any error is 3 (UNKNOWN). The performance data has each direction's
+newest delivery time, or only the slowest usual one if there are more than 15 directions.`,
 		Args: args(cobra.MaximumNArgs(1)),
 		RunE: func(cmd *cobra.Command, domain []string) error {
 			path := "api/v1/status"
@@ -53,13 +59,19 @@ Exits 0 if all mail is working, 1 if not, and 3 if the coordinator does not answ
 				return err
 			}
 
+			if output == "nagios" {
+				code, text := judgeForNagios(s)
+				line := check.NagiosLine(code, text, listDeliveryTimes(s))
+				return exitError{code, writePrintable(cmd.OutOrStdout(), line+"\n")}
+			}
+
 			err = writeOutput(cmd.OutOrStdout(), output, raw, func(w io.Writer) { writeStatus(w, s, len(domain) > 0) })
 			hasTrouble := slices.ContainsFunc(s.Services, func(s api.Service) bool { return s.State != api.Up })
 			return cmp.Or(err, failUnless(len(s.Services) > 0 && !hasTrouble))
 		},
 	}
 
-	addQueryFlags(cmd, &c, &output)
+	addQueryFlags(cmd, &c, &output, "nagios")
 	return cmd
 }
 

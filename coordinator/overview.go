@@ -88,14 +88,14 @@ type dayOfMail struct {
 
 // Overview returns the Status with the providers' notices, and the recent mail of its detailed services. It waits
 // for the history for at most two seconds, and sets NoHistory if it has to do without.
-func (c *Coordinator) Overview() api.Status { return c.withMail(c.withNotices(c.Status())) }
+func (c *Coordinator) Overview() api.Status { return c.withMail(c.withDue(c.withNotices(c.Status()))) }
 
 // DomainOverview is Overview with only the services of one api.Service.Domain. Its incidents and
 // silences are still those of all.
 func (c *Coordinator) DomainOverview(domain string) api.Status {
 	isOfAnother := func(s roster.Service) bool { return api.Service{Name: s.Name, Path: s.Path}.Domain() != domain }
 	st := c.statusOf(slices.DeleteFunc(slices.Clone(c.node.Roster.Services), isOfAnother))
-	return c.withMail(c.withNotices(st))
+	return c.withMail(c.withDue(c.withNotices(st)))
 }
 
 func (c *Coordinator) withMail(st api.Status) api.Status {

@@ -203,10 +203,10 @@ func WriteNagios(w io.Writer, results []Result, controls []agent.ControlView) in
 			if r.Hint != "" {
 				text += " (what to do: " + r.Hint + ")"
 			}
-			bad = append(bad, r.Route+": "+strings.ReplaceAll(text, "|", "/"))
+			bad = append(bad, r.Route+": "+text)
 		}
 		if r.Latency > 0 {
-			perf = append(perf, fmt.Sprintf("'%s'=%.3fs;;;0", r.Route, r.Latency.Seconds()))
+			perf = append(perf, NagiosTime(r.Route, r.Latency))
 		}
 	}
 
@@ -219,13 +219,24 @@ func WriteNagios(w io.Writer, results []Result, controls []agent.ControlView) in
 		text += "; " + strings.Join(bad, "; ")
 	}
 
+	fmt.Fprintln(w, NagiosLine(code, text, perf))
+	return code
+}
+
+// NagiosLine returns a plugin's output (monitoring-plugins.org/doc/guidelines.html). It takes the first line of text.
+func NagiosLine(code int, text string, perf []string) string {
+	text, _, _ = strings.Cut(text, "\n")
 	word := [...]string{"OK", "WARNING", "CRITICAL", "UNKNOWN"}[code]
-	line := "MAILQUORUM " + word + " - " + text
+	line := "MAILQUORUM " + word + " - " + strings.ReplaceAll(text, "|", "/")
 	if len(perf) > 0 {
 		line += " | " + strings.Join(perf, " ")
 	}
-	fmt.Fprintln(w, line)
-	return code
+	return line
+}
+
+// NagiosTime returns a time as an item of performance data.
+func NagiosTime(label string, d time.Duration) string {
+	return fmt.Sprintf("'%s'=%.3fs;;;0", label, d.Seconds())
 }
 
 func nagiosCode(r Result) int {

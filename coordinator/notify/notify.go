@@ -181,9 +181,7 @@ func (e Event) Status() string {
 }
 
 // isAlert reports whether the event is worth waking for. All others are tickets.
-func (e Event) isAlert() bool {
-	return e.Class == string(api.LevelOutage) || e.Class == string(api.LevelBlind)
-}
+func (e Event) isAlert() bool { return api.Level(e.Class).Wakes() }
 
 // Versions returns the alert's earlier triggers followed by the event itself.
 func (e Event) Versions() []Event { return append(slices.Clip(e.Earlier), e) }

@@ -83,6 +83,17 @@ func AlertFromWire(w wire.Alert) AlertID {
 // IncidentID returns the name under which people find an incident: "SUBJECT/EPOCH".
 func IncidentID(s Subject, epoch uint64) string { return fmt.Sprintf("%s/%d", s, epoch) }
 
+// Due is an alert or a ticket that is open, or that would be if it had a destination and no silence.
+type Due struct {
+	Incident   string `json:"incident,omitempty"`
+	Summary    string `json:"summary,omitempty"` // of a ticket that has no incident
+	IsAlert    bool   `json:"alert,omitempty"`
+	IsSilenced bool   `json:"silenced,omitempty"` // a silence or maintenance covers all of its mail
+
+	// IsUncertain is set if the coordinator cannot tell yet whether a group's alert concerns these services.
+	IsUncertain bool `json:"uncertain,omitempty"`
+}
+
 // WaitingAlert is an alert that is due, and that a destination has failed to accept. The coordinators keep trying.
 type WaitingAlert struct {
 	Incident    string    `json:"incident"`
