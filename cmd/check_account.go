@@ -40,7 +40,7 @@ func (c checkRun) adviseOnAccounts(results []check.Result) {
 		if account.Name == c.flags.Name {
 			hint = c.flags.NameFlags(hint)
 		}
-		if result.Outcome == probes.AuthFailed {
+		if result.IsLoginRefused {
 			if flaw := config.DescribePasteError(account.Secret); flaw != "" && account.Signer == nil {
 				hint += ". The secret " + flaw
 			}
@@ -59,7 +59,7 @@ func (c checkRun) adviseOnAccounts(results []check.Result) {
 // describeRefusedLogin says which server has refused which account. It returns "" for any other failure.
 func (c checkRun) describeRefusedLogin(result check.Result) string {
 	account, server := c.findFailedAccount(result)
-	if account == nil || result.Outcome != probes.AuthFailed {
+	if account == nil || !result.IsLoginRefused {
 		return ""
 	}
 	if account.OAuth != nil {

@@ -79,7 +79,7 @@ func runWizardTest(cmd *cobra.Command, t wizard.Test) (result wizard.TestResult,
 			} else if !r.OK {
 				result.Failed = append(result.Failed, r.Route)
 			}
-			result.IsLoginRefused = result.IsLoginRefused || r.Outcome == probes.AuthFailed
+			result.IsLoginRefused = result.IsLoginRefused || r.IsLoginRefused
 			result.HasBadCertificate = result.HasBadCertificate || r.HasBadCertificate
 		}
 	}

@@ -4,6 +4,7 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -38,6 +39,7 @@ type Result struct {
 	Hint  string `json:"hint,omitempty"` // what to do about it
 
 	HasBadCertificate bool `json:"-"` // it failed because a server's certificate was not accepted
+	IsLoginRefused    bool `json:"-"` // a server has looked at the password or token, and refused it
 
 	// Clues are clauses about what may have stopped a canary that has not arrived. A stranger may have written them,
 	// so they must stay out of alerts.
@@ -50,9 +52,17 @@ func (r *Result) fail(e *probes.Error) {
 	r.Error = e.Error()
 	r.Hint = e.Hint
 	r.HasBadCertificate = errors.As(e, new(*tls.CertificateVerificationError))
+	r.IsLoginRefused = e.Outcome == probes.AuthFailed && !offersNoLogin(e)
 	if e.Reply != (probes.Reply{}) {
 		r.Reply = e.Reply.String()
 	}
+}
+
+// offersNoLogin reports whether a login has failed because the server lists no way that we can use, refuses the command
+// or the mechanism, or wants TLS first (RFC 4954 sections 4 and 6, RFC 5530).
+func offersNoLogin(e *probes.Error) bool {
+	return e.Stage == probes.StageAuth && slices.Contains([]int{0, 502, 503, 504, 538}, e.Reply.Code) ||
+		strings.Contains(e.Error(), "PRIVACYREQUIRED")
 }
 
 func (r *Result) addWarning(clause string) {
