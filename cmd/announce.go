@@ -29,8 +29,10 @@ mailquorum status lists the announcements with their IDs.`,
 			switch {
 			case end != "" && len(args) == 0:
 				return s.endAnnouncement(cmd, end)
-			case end != "" || !hasText:
+			case end != "":
 				return usageErrorf(`expected a domain or "all", and then the text; or only --end ID`)
+			case !hasText:
+				return argumentError(cmd, args)
 			case len(args) > 1 && s.text != "":
 				return usageErrorf("the text is given twice: put it after the domain, or into --text")
 			}
@@ -60,15 +62,28 @@ func (s *remarkClient) endAnnouncement(cmd *cobra.Command, id string) error {
 	if !slices.ContainsFunc(status.Announcements, func(r api.Remark) bool { return r.ID == id }) {
 		return usageErrorf("--end: no current announcement has the ID %q; `mailquorum status` lists them", id)
 	}
-	return s.sendRemark(cmd, api.Remark{Kind: api.End, Of: id}, describeEnd)
+	return s.sendRemark(cmd, api.Remark{Kind: api.End, Of: id}, func(r api.Remark) string {
+		return describeEnd(status, r)
+	})
 }
 
-// describeEnd confirms a remark of kind api.End.
-func describeEnd(r api.Remark) string {
-	if r.Withdraws {
-		return wording.Confirmations[wording.FormOutcome(r)]
+// describeEnd confirms a remark of kind api.End. The status is from before it.
+func describeEnd(status api.Status, end api.Remark) string {
+	if end.Withdraws {
+		return wording.Confirmations[wording.FormOutcome(end)]
 	}
-	return "ended: alerts are on again, unless another silence or maintenance holds them back"
+
+	const effect = "Its alerts are on again, unless another silence or maintenance holds them back."
+	i := slices.IndexFunc(status.Silences, func(r api.Remark) bool { return r.ID == end.Of })
+	if i < 0 { // it has only just reached this coordinator
+		return "Ended " + end.Of + ". " + effect
+	}
+
+	r := status.Silences[i]
+	if r.From.After(status.Now) {
+		return "Cancelled the " + describeSilence(status, r) + ", which had not begun."
+	}
+	return "Ended the " + describeSilence(status, r) + ".\n" + effect
 }
 
 func writeAnnouncements(w io.Writer, domains []api.Domain, s api.Status) {

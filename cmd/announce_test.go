@@ -12,7 +12,7 @@ func TestAnAnnouncementFromInit(t *testing.T) {
 	h.start()
 	h.await("status", "eu")
 
-	h.want(exitUsage, "announce all", "and then the text")
+	h.want(exitUsage, "announce all", "the argument TEXT is missing")
 	if code, out := h.try("announce other.test Outlook is down."); code == exitOK || !strings.Contains(out, `there is no domain, service or provider "other.test"`) {
 		t.Errorf("%d: %s", code, out)
 	}

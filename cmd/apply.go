@@ -29,7 +29,7 @@ type applyFlags struct {
 
 func (o *applyFlags) addFlags(cmd *cobra.Command) {
 	configFlag(cmd, &o.file)
-	choiceFlag(cmd, &o.output, "output", "table", "json")
+	outputFlag(cmd, &o.output, "table", "json")
 	durationFlag(cmd, &o.Wait, "wait", time.Minute,
 		"how long to wait for a test message, and for the regions at each step")
 

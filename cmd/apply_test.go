@@ -311,7 +311,7 @@ func TestTheRunbooksStepsInAnOutage(t *testing.T) {
 		})
 		h.want(exitOK, "incidents note "+id+" --provider-confirmed-at none", "withdrawn")
 
-		h.want(exitUsage, "incidents responsible "+id, "name the provider")
+		h.want(exitUsage, "incidents responsible "+id, "the argument PROVIDER is missing")
 		h.want(exitFailure, "incidents responsible "+id+" acme", `"acme" is not a suspect of this incident: name gateway.test or tenant.test`)
 		h.want(exitOK, "incidents responsible "+id+" tenant.test", "You have named tenant.test as responsible")
 		h.await("incidents show "+id, "named tenant.test as responsible")

@@ -110,7 +110,7 @@ WARNING, 2 for CRITICAL and 3 for UNKNOWN.`,
 	account.AddFlags(cmd.Flags())
 	cmd.Flags().StringVar(&otherMailbox, "other-mailbox", "",
 		"`ADDRESS` of a real mailbox in the same Microsoft tenant, which the accounts must be unable to open")
-	choiceFlag(cmd, &output, "output", "table", "json", "nagios")
+	outputFlag(cmd, &output, "table", "json", "nagios")
 	durationFlag(cmd, &deadline, "deadline", time.Minute, "how long to wait for a test message")
 	return cmd
 }

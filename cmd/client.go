@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"net/http"
 	"net/url"
 	"os"
@@ -41,6 +42,8 @@ type client struct {
 	role    string        // of the node, for messages
 	token   secret.Secret // sent with POST requests
 	start   string        // the command that starts the node, if that is this host's
+
+	needsRoot bool // this host has a monitor whose address and token the user may not read
 }
 
 // addFlags adds the flags that point the client at a coordinator.
@@ -65,6 +68,7 @@ func (c *client) defaultToOwnNode(file string) error {
 	}
 
 	c.start = h.StartCommand()
+	c.needsRoot = errors.Is(err, fs.ErrPermission) || err != nil && setup.IsSystemDirClosed()
 	if errors.As(err, new(config.Problems)) && h.State.Newest == nil {
 		if _, err := parseFile(h.File); err != nil { // no daemon has run with that file
 			return err
@@ -210,7 +214,10 @@ func (c client) do(ctx context.Context, method, path string, body []byte, read f
 	if errors.Is(err, syscall.ECONNREFUSED) {
 		err = fmt.Errorf("no %s is running at %s. Check the address, and that its service is started",
 			c.role, base.Redacted())
-		if c.start != "" {
+		if c.needsRoot {
+			err = fmt.Errorf("nothing listens at %s. Check that the monitor is running. "+
+				"If it has another address, run this command with sudo, or give --url", base.Host)
+		} else if c.start != "" {
 			err = fmt.Errorf("the monitor is not running on this host: nothing listens at %s. Start it: %s", base.Host, c.start)
 		}
 		return exitError{exitUnreachable, err}

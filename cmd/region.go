@@ -195,7 +195,7 @@ Only use an invitation that you trust, because whoever signed it decides what th
 	}
 
 	configFlag(cmd, &file)
-	choiceFlag(cmd, &output, "output", "table", "json")
+	outputFlag(cmd, &output, "table", "json")
 	durationFlag(cmd, &wait, "wait", 5*time.Second, "how long to wait for a coordinator to accept the invitation")
 	return cmd
 }

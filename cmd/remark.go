@@ -30,7 +30,7 @@ type remarkClient struct {
 func (s *remarkClient) addFlags(cmd *cobra.Command) {
 	s.client.addFlags(cmd, 10*time.Second)
 	cmd.Flags().StringVar(&s.tokenRef, "token", "env:MAILQUORUM_TOKEN",
-		"the coordinator's secret api-token, as `file:PATH` or env:NAME; not needed on its own host")
+		"the coordinator's secret api-token, as `file:PATH` or env:NAME; not needed with sudo on its own host")
 	cmd.Flags().StringVar(&s.author, "author", "", "your name; default: $SUDO_USER or $USER")
 	cmd.Flags().StringVarP(&s.text, "text", "m", "", "a reason or comment")
 }
@@ -40,6 +40,10 @@ func (s *remarkClient) sendRemark(cmd *cobra.Command, r api.Remark, done func(ap
 	hasLogin := !s.token.Empty() || os.Getenv(loginVariable) != ""
 	if !hasLogin || cmd.Flags().Changed("token") {
 		s.token, err = wizard.ReadSecretFlag(s.tokenRef)
+		if err != nil && s.needsRoot && !cmd.Flags().Changed("token") {
+			return usageErrorf("you may not read the monitor's files on this host: run this command with sudo. "+
+				"Otherwise it needs --token (%v)", err)
+		}
 		if err != nil {
 			return usageErrorf("--token: %v", err)
 		}
@@ -101,7 +105,7 @@ func newIncidentsNote() *cobra.Command {
 			case len(args) < 2 && corrects != "":
 				return usageErrorf(`the text is missing: write it after the incident's ID, or "" to withdraw the update`)
 			case len(args) < 2:
-				return usageErrorf("the text is missing: write it after the incident's ID")
+				return argumentError(cmd, args)
 			case isPublic:
 				r.Kind = api.Update
 			}
@@ -195,8 +199,7 @@ all mail that passes through it. ` + effect,
 				if !now.Before(r.Until) {
 					hint = "it is over already, so it changes only the reports; your team is told of that"
 				}
-				return fmt.Sprintf("%s of %s from %s until %s\n%s",
-					kind, wording.NameCoverage(status.Domains(), r), formatZoned(r.From, now), formatZoned(r.Until, now), hint)
+				return describeSilence(status, r) + "\n" + hint
 			})
 		},
 	}
@@ -207,6 +210,13 @@ all mail that passes through it. ` + effect,
 	cmd.Flags().StringVar(&until, "until", "", "when it ends; 02:00 means the first after its start")
 	cmd.Flags().StringVar(&length, "for", "", "how long it lasts, as 90m, 4h or 2d, instead of --until")
 	return cmd
+}
+
+// describeSilence names a silence or maintenance by its mail and its times.
+func describeSilence(status api.Status, r api.Remark) string {
+	now := status.Now.In(api.LoadZone(status.Zone))
+	return fmt.Sprintf("%s of %s from %s until %s",
+		r.Kind, wording.NameCoverage(status.Domains(), r), formatZoned(r.From, now), formatZoned(r.Until, now))
 }
 
 // suggestLength returns the arguments of a silence or maintenance that lacks its length, with one. That may be the last
@@ -247,7 +257,7 @@ one by its ID. mailquorum status lists the IDs too.`,
 				return err
 			}
 			r := api.Remark{Kind: api.End, Of: id}
-			return s.sendRemark(cmd, r, describeEnd)
+			return s.sendRemark(cmd, r, func(r api.Remark) string { return describeEnd(status, r) })
 		},
 	}
 

@@ -51,7 +51,7 @@ you can send it to that customer.`,
 	}
 
 	c.addFlags(cmd, time.Minute)
-	choiceFlag(cmd, &format, "format", "markdown", "html", "json", "csv")
+	formatFlag(cmd, &format, "markdown", "html", "json", "csv")
 	cmd.Flags().StringVar(&domain, "domain", "", "report only on this `DOMAIN`")
 	return cmd
 }
@@ -166,7 +166,7 @@ the same figures, today and in a year.`,
 	}
 
 	c.addFlags(cmd, time.Minute)
-	choiceFlag(cmd, &format, "format", "markdown", "html", "json")
+	formatFlag(cmd, &format, "markdown", "html", "json")
 	cmd.Flags().StringVar(&month, "month", "", "`MONTH` such as 2026-11; default: last month")
 	cmd.Flags().StringVar(&quarter, "quarter", "", "`QUARTER` such as 2026-Q4")
 	cmd.Flags().StringVar(&year, "year", "", "`YEAR` such as 2026")

@@ -30,6 +30,9 @@ the test messages then say nothing about the domain.`,
 		Example: "  mailquorum incidents responsible delivery/mimecast/3 mimecast --text 'admitted in case 4711'",
 		Args:    args(cobra.RangeArgs(1, 2)),
 		RunE: func(cmd *cobra.Command, args []string) error {
+			if len(args) < 2 && !withdraws {
+				return argumentError(cmd, args)
+			}
 			if hasProvider := len(args) == 2 && args[1] != ""; hasProvider == withdraws {
 				return usageErrorf("name the provider after the incident, or give --withdraw without one")
 			}

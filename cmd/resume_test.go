@@ -57,3 +57,20 @@ func TestWhichSilenceResumeEnds(t *testing.T) {
 		}
 	}
 }
+
+func TestResumeSaysWhatItHasEnded(t *testing.T) {
+	now := time.Date(2027, 1, 4, 9, 0, 0, 0, time.UTC)
+	status := api.Status{Now: now, Zone: "UTC", Silences: []api.Remark{
+		{ID: "active", Kind: api.Silence, From: now, Until: now.Add(time.Hour)},
+		{ID: "planned", Kind: api.Maintenance, From: now.Add(time.Hour), Until: now.Add(2 * time.Hour)},
+	}}
+	for id, want := range map[string]string{
+		"active":   "Ended the silence of all domains from Mon 2027-01-04 09:00 UTC until Mon 2027-01-04 10:00 UTC.",
+		"planned":  "Cancelled the maintenance of all domains from Mon 2027-01-04 10:00 UTC",
+		"unlisted": "Ended unlisted.",
+	} {
+		if got := describeEnd(status, api.Remark{Kind: api.End, Of: id}); !strings.HasPrefix(got, want) {
+			t.Errorf("resume %s says %q, want %q", id, got, want)
+		}
+	}
+}

@@ -135,10 +135,13 @@ and vote on whether a provider has a problem. A network fault in one region neve
 an alert. A real outage sends one alert, with the evidence attached.
 
 ` + exitCodes,
+		Version:           fmt.Sprintf("%s %s %s/%s", Version(), runtime.Version(), runtime.GOOS, runtime.GOARCH),
 		SilenceErrors:     true,
 		SilenceUsage:      true,
 		DisableAutoGenTag: true,
 	}
+	root.SetVersionTemplate("mailquorum {{.Version}}\n")
+	root.Flags().Bool("version", false, "print the version")
 	root.SetFlagErrorFunc(func(_ *cobra.Command, err error) error { return exitError{exitUsage, err} })
 
 	addSection(root, "start", "To start:",
@@ -215,14 +218,24 @@ func group(c *cobra.Command) *cobra.Command {
 	return c
 }
 
-// args turns the errors of an argument rule into usage errors.
+// args turns the errors of a rule for the number of arguments into usage errors.
 func args(rule cobra.PositionalArgs) cobra.PositionalArgs {
 	return func(cmd *cobra.Command, args []string) error {
-		if err := rule(cmd, args); err != nil {
-			return exitError{exitUsage, err}
+		if rule(cmd, args) != nil {
+			return argumentError(cmd, args)
 		}
 		return nil
 	}
+}
+
+// argumentError explains a wrong number of arguments. It takes their names from the command's usage line.
+func argumentError(cmd *cobra.Command, args []string) error {
+	names := strings.Fields(cmd.Use)[1:]
+	if len(args) < len(names) {
+		name := strings.TrimSuffix(names[len(args)], "...")
+		return usageErrorf("the argument %s is missing\nusage: %s", name, cmd.UseLine())
+	}
+	return usageErrorf("there are too many arguments\nusage: %s", cmd.UseLine())
 }
 
 // failUnless returns nil if ok, and else an error that exits 1 without a message.
@@ -245,12 +258,18 @@ func durationFlag(cmd *cobra.Command, d *time.Duration, name string, value time.
 	flag.Value = checkedValue{flag.Value, func() bool { return *d > 0 }, want}
 }
 
-// choiceFlag adds a flag that takes one of the choices. The first is the default.
-func choiceFlag(cmd *cobra.Command, s *string, name string, choices ...string) {
+// outputFlag adds -o and --output, which take one of the choices. The first is the default.
+func outputFlag(cmd *cobra.Command, s *string, choices ...string) {
 	want := "one of " + strings.Join(choices, ", ")
-	cmd.Flags().StringVarP(s, name, name[:1], choices[0], want)
-	flag := cmd.Flag(name)
+	cmd.Flags().StringVarP(s, "output", "o", choices[0], want)
+	flag := cmd.Flag("output")
 	flag.Value = checkedValue{flag.Value, func() bool { return slices.Contains(choices, *s) }, want}
+}
+
+// formatFlag is outputFlag for a report, which also takes -f and --format.
+func formatFlag(cmd *cobra.Command, s *string, choices ...string) {
+	outputFlag(cmd, s, choices...)
+	cmd.Flags().VarP(cmd.Flag("output").Value, "format", "f", "the same as --output")
 }
 
 // checkedValue validates a flag after it is set.
@@ -279,8 +298,7 @@ func newVersion() *cobra.Command {
 		Short: "Print the version",
 		Args:  args(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			_, err := fmt.Fprintf(cmd.OutOrStdout(), "mailquorum %s %s %s/%s\n",
-				Version(), runtime.Version(), runtime.GOOS, runtime.GOARCH)
+			_, err := fmt.Fprintln(cmd.OutOrStdout(), "mailquorum", cmd.Root().Version)
 			return err
 		},
 	}

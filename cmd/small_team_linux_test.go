@@ -217,7 +217,7 @@ func TestResumeTakesADomain(t *testing.T) {
 
 		s.want("silence shop.test --for 1h")
 		s.want("silence example.test --for 1h")
-		s.want("resume shop.test", "ended: alerts are on again")
+		s.want("resume shop.test", "Ended the silence of shop.test from ", "alerts are on again")
 		time.Sleep(time.Second)
 		if status := s.want("status", "silence of example.test", "maintenance of shop.test"); strings.Contains(status, "silence of shop") {
 			t.Errorf("the status is:\n%s", status)
@@ -233,7 +233,7 @@ func TestResumeTakesEveryNameThatSilenceTakes(t *testing.T) {
 	onSite(t, twoDomains, func(s site) {
 		for _, names := range []string{"Shop.test", "SHOP.test-inbound", "Acme", "tenant.test", "shop.test acme", "all"} {
 			s.want("silence "+names+" --for 1h", "to end it early")
-			s.want("resume "+names, "ended: alerts are on again")
+			s.want("resume "+names, "Ended the silence of ", "alerts are on again")
 			time.Sleep(time.Minute)
 		}
 	})

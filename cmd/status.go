@@ -26,7 +26,7 @@ import (
 // addQueryFlags adds the flags of commands that ask a coordinator.
 func addQueryFlags(cmd *cobra.Command, c *client, output *string, moreFormats ...string) {
 	c.addFlags(cmd, 10*time.Second)
-	choiceFlag(cmd, output, "output", append([]string{"table", "json"}, moreFormats...)...)
+	outputFlag(cmd, output, append([]string{"table", "json"}, moreFormats...)...)
 }
 
 func newStatus() *cobra.Command {

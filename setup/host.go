@@ -113,6 +113,12 @@ func DefaultFile() string {
 	return filepath.Join(SystemDir, config.FileName)
 }
 
+// IsSystemDirClosed reports whether SystemDir exists, and this user may not look into it.
+func IsSystemDirClosed() bool {
+	_, err := os.Stat(filepath.Join(SystemDir, config.FileName))
+	return errors.Is(err, fs.ErrPermission)
+}
+
 // IsSystem reports whether the configuration directory is SystemDir.
 func (h Host) IsSystem() bool {
 	abs, err := filepath.Abs(h.File)

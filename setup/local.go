@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
-	"path/filepath"
 
 	"mailquorum/internal/config"
 )
@@ -37,7 +36,6 @@ func (h LocalHost) ReadOwnDraft() (*Draft, error) {
 		return d, err
 	}
 
-	_, system := os.Stat(filepath.Join(SystemDir, config.FileName))
 	_, local := os.Stat(config.FileName)
 	switch {
 	case h.State.Invitation != nil:
@@ -46,7 +44,7 @@ func (h LocalHost) ReadOwnDraft() (*Draft, error) {
 	case local == nil && h.IsSystem() && h.File == DefaultFile():
 		return nil, fmt.Errorf("%w. The %s in this directory is not used, because it belongs to another user: "+
 			"name it with --config if you trust it", err, config.FileName)
-	case errors.Is(system, fs.ErrPermission):
+	case IsSystemDirClosed():
 		return nil, fmt.Errorf("%w. Run this as root to use the one in %s", err, SystemDir)
 	}
 	return nil, fmt.Errorf("%w. Create it with `mailquorum init`, or name another with --config", err)
