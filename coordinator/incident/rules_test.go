@@ -179,11 +179,13 @@ func (w *world) answer(topic string) any {
 
 	var s struct {
 		State                                api.State
+		DueLevel                             api.Level
 		Suspects                             []roster.Provider
 		IsDown, LacksEvidence, HasBlindAlert bool
 	}
 	name := nameService(topic)
 	s.State, _ = m.ServiceState(name)
+	s.DueLevel = m.DueLevel(name)
 	_, s.LacksEvidence = m.LacksEvidence(name)
 	s.Suspects, s.IsDown, s.HasBlindAlert = m.Suspects(name), m.IsDown(name), m.HasBlindAlert(name)
 	return s
