@@ -155,6 +155,39 @@ func TestASnapshotMayLackAKindOrHaveAnUnknownOne(t *testing.T) {
 	s.expect("5 regional/acme/5 opened")
 }
 
+// 0.8.0 saved a group under the name of its first service. If that were lost, a domain that remains from the group's
+// outage would wake somebody again.
+func TestRestoreRenamesTheGroupsOfAnOlderRelease(t *testing.T) {
+	s := newStage(t)
+	ro := s.machine.roster
+	for _, domain := range []string{"c1", "c2"} {
+		for suffix, direction := range map[string]roster.Direction{"-in": roster.Inbound, "-out": roster.Outbound} {
+			path := &roster.Path{Domain: domain, Direction: direction}
+			ro.Services = append(ro.Services, roster.Service{Name: domain + suffix, Provider: "acme", Path: path})
+		}
+	}
+	s.restart()
+
+	const snapshot = `{"Groups": {
+		"c1-in": {"AlertNumber": 1, "Past": {"Outage": "2027-03-06T09:05:00Z"}},
+		"a": {"AlertNumber": 2}
+	}}`
+	if err := s.machine.Restore([]byte(snapshot)); err != nil {
+		t.Fatal(err)
+	}
+
+	want := map[string]groupAlert{
+		s.machine.groups["c2-in"]: {Past: past{Outage: minute(5)}, AlertNumber: 1},
+		"a":                       {AlertNumber: 2}, // a route's key is still its name
+	}
+	for _, after := range []string{"the upgrade", "a further restart"} {
+		if diff := cmp.Diff(want, s.machine.s.Groups); diff != "" {
+			t.Errorf("the groups after %s (-want +got):\n%s", after, diff)
+		}
+		s.restart()
+	}
+}
+
 func TestADamagedSnapshotIsRefused(t *testing.T) {
 	for name, snapshot := range map[string]string{"cut off": `{`, "a null member": `{"Members": [null]}`} {
 		t.Run(name, func(t *testing.T) {
