@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"maps"
 	"net/http"
 	"os"
 	"slices"
@@ -15,6 +16,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"mailquorum/daemon"
 	"mailquorum/internal/api"
 	"mailquorum/internal/config"
 	"mailquorum/internal/decision/vote"
@@ -48,7 +50,8 @@ func newConfigCheck() *cobra.Command {
 		Short: "Check the configuration file and this host's setup",
 		Long: `Loads the configuration and its secrets as each region would, and prints every error with
 its line and column. Warnings point out settings that are valid but risky, such as too
-few regions.
+few regions. It also says how much downtime each SLA allows, and for how long each
+maintenance window turns alerts off.
 
 Without FILE it then checks this host's setup: whether the service can read its files,
 runs the newest version, reaches the coordinators and gets reports from every region.
@@ -103,7 +106,17 @@ func (o configCheck) checkText(cmd *cobra.Command, file string) error {
 	if err != nil {
 		return err
 	}
-	return o.writeFindings(cmd, f.Warnings, f.Describe())
+	return o.writeFindings(cmd, f.Warnings, describeFile(f))
+}
+
+// describeFile says what the monitor makes of a file. Only the daemon knows the presets of the SLAs.
+func describeFile(f *config.File) []string {
+	facts := f.Describe()
+	rules := daemon.SLARules(f)
+	for _, name := range slices.Sorted(maps.Keys(rules)) {
+		facts = append(facts, "provider "+name+": "+rules[name].DescribeTarget())
+	}
+	return facts
 }
 
 // checkDraft checks the file as apply or run would.
@@ -118,7 +131,7 @@ func (o configCheck) checkDraft(cmd *cobra.Command, h setup.LocalHost) (*setup.D
 
 	d.Warnings = append(d.Warnings, h.WarnOfLogin(d.File)...)
 
-	facts := d.File.Describe()
+	facts := describeFile(d.File)
 	for _, region := range d.Regions() {
 		for _, r := range d.Nodes[region].Routes {
 			if r.DKIMKey != nil && !slices.Contains(facts, "in the DNS: "+r.DKIMRecord()) {

@@ -208,6 +208,37 @@ func TestApplyPrintsItsWarnings(t *testing.T) {
 	h.wantPresent(out, "Warning: no service belongs to")
 }
 
+func TestConfigCheckSaysWhatEachSLAAllows(t *testing.T) {
+	h := newWorld(t).newHost("eu")
+	h.want(exitOK, h.initLine()+" --no-check")
+	h.addToFile(`providers:
+  a: {sla: {like: microsoft}}
+  b: {sla: {like: mimecast}}
+  c: {sla: {like: mimecast, promise: 99}}
+  d: {sla: {promise: 99.999}}
+  e: {sla: {credits: [{below: 99, due: a week}]}}
+`)
+	for _, line := range []string{"config check", "config check --without-secrets"} {
+		h.want(exitOK, line,
+			"provider a: the SLA target of 99.9 % allows 43 minutes of downtime in a month of 30 days",
+			"provider b: the SLA target of 100 % allows no downtime",
+			"provider c: the SLA target of 99 % allows 7 hours 12 minutes of downtime",
+			"provider d: the SLA target of 99.999 % allows 26 seconds of downtime",
+			"provider e: no SLA target is set")
+	}
+}
+
+func TestConfigCheckAndApplyWarnOfSlips(t *testing.T) {
+	h := newWorld(t).newHost("eu")
+	h.want(exitOK, h.initLine()+" --no-check")
+	h.edit("account: inside", "account: inside\n    gateway: none")
+	h.addToFile("providers: {a: {sla: {promise: 0.999}, maintenance: [{from: Sat 22:00, until: Sat 02:00}]}}\n")
+	for _, line := range []string{"config check", "apply --dry-run"} {
+		_, out := h.try(line)
+		h.wantPresent(out, "148 hours a week. If that is too long", "an uptime of 0.999 %", "`gateway: none` is read as")
+	}
+}
+
 func TestStatusSaysThatTheMonitorIsNotRunning(t *testing.T) {
 	h := newWorld(t).newHost("eu")
 	h.want(exitOK, h.initLine()+" --no-check")

@@ -20,6 +20,9 @@ type adviser struct {
 	f *File
 }
 
+// wordsForNoGateway are valid names, by which people mean that a domain has no gateway.
+var wordsForNoGateway = []string{"none", "no", "false", "off", "disabled", "direct"}
+
 // warnUnwiseSettings warns of what is valid, but probably not meant.
 func (c adviser) warnUnwiseSettings() {
 	c.warnAboutTiming()
@@ -45,7 +48,10 @@ func (c adviser) warnUnwiseSettings() {
 	}
 
 	for name, d := range c.f.Domains {
-		if d.Gateway != "" && len(d.Outside) == 0 {
+		if slices.Contains(wordsForNoGateway, d.Gateway) {
+			c.warnf(entry("domains", name)+".gateway", "`gateway: %s` is read as the name of a company, "+
+				"which alerts would tell you to call: if %s has no gateway, remove the setting", d.Gateway, name)
+		} else if d.Gateway != "" && len(d.Outside) == 0 {
 			c.warnf(entry("domains", name)+".gateway",
 				"no test message passes through %s, because mail from a mailbox to itself stays at the provider: "+
 					"add an account under outside", d.Gateway)
@@ -422,7 +428,28 @@ func (f *File) Describe() (facts []string) {
 				": Microsoft may throttle a host's address while it is new (451 4.7.500): wait, or add a partner connector for it")
 		}
 	}
-	return facts
+	return append(facts, f.describeMaintenance()...)
+}
+
+// describeMaintenance has a sentence for each window in the file.
+func (f *File) describeMaintenance() []string {
+	var facts []fact
+	add := func(subject string, windows []Window) {
+		for _, w := range windows {
+			facts = append(facts, fact{subject, w.describe(f.Location)})
+		}
+	}
+
+	for _, name := range sortedNames(f.Domains) {
+		add("domain "+name, f.Domains[name].Maintenance)
+	}
+	for _, name := range sortedNames(f.Routes) {
+		add("route "+name, f.Routes[name].Maintenance)
+	}
+	for _, name := range sortedNames(f.Providers) {
+		add("provider "+name, f.Providers[name].Maintenance)
+	}
+	return foldFacts(facts, ": ")
 }
 
 // describeOutside says which regions receive mail, and what the monitor cannot see with the accounts that it has.

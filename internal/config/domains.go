@@ -32,7 +32,7 @@ type Domain struct {
 	Outside []string `yaml:"outside,omitempty"`
 
 	// Gateway names the company that filters its mail, such as mimecast. Domains behind the same gateway share their
-	// incidents, and so do domains without a gateway at the same provider. Default: none.
+	// incidents, and so do domains without a gateway at the same provider. Default: the domain has no gateway.
 	Gateway string `yaml:"gateway,omitempty"`
 
 	// Bypass is an address at which outside mail reaches the account without passing through the gateway, such as

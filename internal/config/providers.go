@@ -2,12 +2,14 @@ package config
 
 import (
 	"cmp"
+	"fmt"
 	"slices"
 	"strings"
 	"time"
 	_ "time/tzdata" // a zone that passes on one host must pass on all, also in the image
 
 	"mailquorum/internal/api"
+	"mailquorum/internal/duration"
 	"mailquorum/internal/providers"
 )
 
@@ -157,7 +159,10 @@ func (c checker) checkStatus(at string, p Provider) {
 	c.checkAllowList(at+".status_allow", p.StatusAllow)
 }
 
-const maxWindow = 7 * 24 * time.Hour
+const (
+	maxWindow       = 7 * 24 * time.Hour
+	maxLikelyWeekly = 3 * 24 * time.Hour // a long weekend
+)
 
 func (c checker) checkWindows(path string, windows []Window) {
 	for i := range windows {
@@ -177,6 +182,10 @@ func (c checker) checkWindow(at string, w *Window) {
 			c.errorf(at+".from", "%s", err)
 		}
 		w.Weekly = weekly
+		if weekly.End-weekly.Start > maxLikelyWeekly {
+			c.warnf(at+".until", `%s. If that is too long, correct until: a night lasts from "Sat 22:00" until "Sun 02:00"`,
+				w.describe(c.f.Location))
+		}
 		return
 	}
 
@@ -197,6 +206,29 @@ func (c checker) checkWindow(at string, w *Window) {
 	w.End = end
 }
 
+// describe says when a checked window turns the alerts off, and for how long. zone is the monitor's.
+func (w Window) describe(zone *time.Location) string {
+	if w.Weekly == (api.Weekly{}) {
+		const layout = "2006-01-02 15:04"
+		return fmt.Sprintf("maintenance from %s until %s (%s) turns alerts off once, for %s",
+			w.Start.In(zone).Format(layout), w.End.In(zone).Format(layout), zone, formatHours(w.End.Sub(w.Start)))
+	}
+
+	const layout = "Monday 15:04"
+	sunday := time.Date(2006, time.January, 1, 0, 0, 0, 0, time.UTC)
+	start, end := sunday.Add(w.Weekly.Start), sunday.Add(w.Weekly.End)
+	return fmt.Sprintf("maintenance from %s until %s (%s) turns alerts off for %s a week",
+		start.Format(layout), end.Format(layout), w.Weekly.Zone, formatHours(end.Sub(start)))
+}
+
+// formatHours writes a duration in words, but never in days.
+func formatHours(d time.Duration) string {
+	if d < 24*time.Hour {
+		return duration.Format(d, duration.Words)
+	}
+	return fmt.Sprintf("%.4g hours", d.Hours())
+}
+
 func (c checker) checkSLA(at string, s *SLA) {
 	checkChoice(c.document, at+".like", &s.Like, "plain", "plain", "microsoft", "google", "mimecast")
 
@@ -210,6 +242,9 @@ func (c checker) checkSLA(at string, s *SLA) {
 	for path, v := range percentages {
 		if !(v >= 0 && v <= 100) {
 			c.errorf(path, "expected a percentage from 0 to 100")
+		} else if v > 0 && v < 50 {
+			c.warnf(path, "the SLA's %g means an uptime of %[1]g %%, which mail reaches even if it is down for half "+
+				"of the month: write the uptime in percent, such as 99.9", v)
 		}
 	}
 

@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"mailquorum/internal/duration"
 )
 
 // Rule defines downtime and credits. The presets follow published terms, but the user's
@@ -124,6 +126,21 @@ func (r Rule) Describe(zone *time.Location) []string {
 			formatNumber(r.Promise), zone))
 	}
 	return out
+}
+
+// DescribeTarget says how much downtime the promise allows.
+func (r Rule) DescribeTarget() string {
+	switch r.Promise {
+	case 0:
+		return "no SLA target is set"
+	case 100:
+		return "the SLA target of 100 % allows no downtime"
+	}
+
+	const month = 30 * 24 * time.Hour
+	allowed := time.Duration(float64(month) * (100 - r.Promise) / 100)
+	return fmt.Sprintf("the SLA target of %g %% allows %s of downtime in a month of 30 days",
+		r.Promise, duration.Format(allowed, duration.Words))
 }
 
 func (r Rule) minutes(d time.Duration) int { return int(d / time.Minute) }
