@@ -46,7 +46,8 @@ const (
 // lab is one run of internet.sh, with stand-ins for the services around a monitor. It fails its test.
 type lab struct {
 	*testing.T
-	name string
+	name    string
+	domains int // see LAB_DOMAINS
 
 	pager      pagersim.Server // at events.pagerduty.com
 	otherPager pagersim.Server // at events.eu.pagerduty.com
@@ -59,11 +60,17 @@ type lab struct {
 // ends, even if that is killed.
 func startLab(t *testing.T, servers ...string) *lab {
 	t.Helper()
+	return startLabWithDomains(t, 0, servers...)
+}
+
+// startLabWithDomains is startLab with the further domains c1.test, c2.test and so on.
+func startLabWithDomains(t *testing.T, domains int, servers ...string) *lab {
+	t.Helper()
 	if os.Geteuid() != 0 {
 		t.Fatal("this test makes network namespaces, for which it must be run as root")
 	}
 
-	l := &lab{T: t, name: "mailquorum-" + strings.ToLower(rand.Text()[:8])}
+	l := &lab{T: t, name: "mailquorum-" + strings.ToLower(rand.Text()[:8]), domains: domains}
 	runAtEnd(t, l.script("wipe"))
 	t.Cleanup(l.showServerLogs)
 	l.set(append([]string{"start"}, servers...)...)
@@ -75,6 +82,7 @@ func (l *lab) script(args ...string) *exec.Cmd {
 	script, _ := filepath.Abs("internet.sh") // fails only without a working directory
 	cmd := exec.Command(script, args...)
 	cmd.Env = append(os.Environ(), "LAB="+l.name, fmt.Sprint(setup.SpeedVariable, "=", l.speed))
+	cmd.Env = append(cmd.Env, fmt.Sprint("LAB_DOMAINS=", l.domains))
 	return cmd
 }
 

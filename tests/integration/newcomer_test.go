@@ -4,7 +4,6 @@ package integration
 
 import (
 	"fmt"
-	"os"
 	"slices"
 	"strings"
 	"testing"
@@ -173,11 +172,7 @@ func (n *newcomer) makeChanges() {
 	n.applyChange("a second domain")
 
 	// The provider takes only the new password from now on.
-	passwords := n.path("tenant/dovecot/passwd")
-	if err := os.WriteFile(passwords, []byte(strings.Replace(getFile(n.T, passwords), "secret-agent1", "renewedPassword", 1)), 0o600); err != nil {
-		n.Fatal(err)
-	}
-	time.Sleep(time.Second) // Dovecot looks at the file once a second
+	n.changePassword("tenant", "secret-agent1", "renewedPassword")
 	n.first.upload("/etc/mailquorum/secrets/inside", "renewedPassword\n")
 	n.applyChange("a new password")
 

@@ -161,8 +161,8 @@ func getFile(t testing.TB, path string) string {
 
 // The last release, and its commit.
 const (
-	lastVersion = "0.7.0"
-	lastRelease = "b8f84d71e5bf2a90b4b74c0edf69cdbd182af87f"
+	lastVersion = "0.8.0"
+	lastRelease = "ec14a3857d87c98dd2254b21915636e08374cc98"
 )
 
 // checkOutLastRelease returns a directory with the source of the last release. It needs the repository's history.

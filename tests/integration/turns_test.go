@@ -12,12 +12,8 @@ import (
 	"mailquorum/internal/api"
 )
 
-// TestThirtyDomains: 30 domains, each with a mailbox of its own, take turns behind one gateway with the
-// default timing. Its outage is one alert.
-func TestThirtyDomains(t *testing.T) {
-	const domains = 30
-	t.Setenv("LAB_DOMAINS", fmt.Sprint(domains))
-
+// groupFile returns a file whose domains each have a mailbox of their own, behind one gateway.
+func groupFile(domains int) string {
 	file := `accounts:
   outside-1: {username: agent1@outside.test, smtp: mail.outside.test, imap: mail.outside.test}
   outside-2: {username: agent1@second.test, smtp: mail.second.test, imap: mail.second.test}
@@ -29,14 +25,15 @@ func TestThirtyDomains(t *testing.T) {
 	for i := 1; i <= domains; i++ {
 		file += fmt.Sprintf("  c%d.test: {account: c%[1]d, outside: [outside-1, outside-2], gateway: mimecast}\n", i)
 	}
+	return file + threeRegions + onePager + controls
+}
 
-	c := newCluster(startLab(t), file+threeRegions+onePager+controls, nil)
+// TestThirtyDomains: 30 domains, each with a mailbox of its own, take turns behind one gateway with the
+// default timing. Its outage is one alert.
+func TestThirtyDomains(t *testing.T) {
+	c := newCluster(startLabWithDomains(t, 30), groupFile(30), nil)
 	c.start()
-	for _, region := range c.coordinators() { // the other domains have not had their turn yet
-		c.awaitStatus(region, "sees mail arrive", func(s api.Status) bool {
-			return !s.Starting && slices.ContainsFunc(s.Services, func(s api.Service) bool { return s.State == api.Up })
-		})
-	}
+	c.awaitFirstMail()
 	c.wantNoAlert()
 
 	began := time.Now()
@@ -50,4 +47,13 @@ func TestThirtyDomains(t *testing.T) {
 	healed := time.Now()
 	c.heal()
 	t.Logf("resolved after %v", c.awaitOneAlert(resolved).Resolved.Sub(healed).Round(time.Second))
+}
+
+// awaitFirstMail waits until some mail works. The other domains may not have had their turn yet.
+func (c *cluster) awaitFirstMail() {
+	for _, region := range c.coordinators() {
+		c.awaitStatus(region, "sees mail arrive", func(s api.Status) bool {
+			return !s.Starting && slices.ContainsFunc(s.Services, func(s api.Service) bool { return s.State == api.Up })
+		})
+	}
 }

@@ -43,6 +43,21 @@ func TestUpgradeFromTheLastRelease(t *testing.T) {
 			story(n, current)
 		})
 	}
+
+	programs := releases{old: unpackProgram(t, old), current: unpackProgram(t, current)}
+	all := upgradeOrder{during: []int{0, 1, 2}}
+	for name, story := range map[string]func(*testing.T, releases){
+		"a group's outage":                      all.playGroupOutage,
+		"a group's outage ends on old hosts":    upgradeOrder{during: []int{0}, after: []int{1, 2}}.playGroupOutage,
+		"cannot test":                           all.playCannotTest,
+		"cannot test ends on old hosts":         upgradeOrder{during: []int{0}, after: []int{1, 2}}.playCannotTest,
+		"cannot test begins with two new hosts": upgradeOrder{before: []int{0, 1}, during: []int{2}}.playCannotTest,
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			story(t, programs)
+		})
+	}
 }
 
 // upgradeOrder lists the hosts that are upgraded before mail stops, while the alert is open, and after its resolve.
