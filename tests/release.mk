@@ -96,6 +96,7 @@ powershell: ## run the script for Microsoft 365 against stubs (needs pwsh in PAT
 	command -v pwsh >/dev/null || micromamba create -q -y -p $(PWSH_DIR) -c conda-forge powershell=$(PWSH_VERSION)
 	$(GO) test -tags integration -vet=off -count=1 -run '^TestPowerShell' ./setup
 
+packaging: LABS = 16
 packaging: integration-install ## upgrade from the last release during an outage; run the Ansible playbook, three regions that receive mail, the recipe for Apprise, the rpm, the image, lintian and actionlint, and build the packages twice
 	$(LAB)/install.sh ansible-core lintian umoci
 	$(GO) run github.com/rhysd/actionlint/cmd/actionlint@v1.7.12 .github/workflows/*.yml
