@@ -15,6 +15,7 @@ import (
 func asksForNagios(args []string) bool {
 	previous := ""
 	for _, arg := range args {
+		arg = strings.ToLower(arg)
 		isValue := arg == "nagios" && (previous == "-o" || previous == "--output")
 		if isValue || arg == "-onagios" || arg == "-o=nagios" || arg == "--output=nagios" {
 			return true
