@@ -73,7 +73,8 @@ func (f figures) readmeSummary() string {
 	}
 
 	summarize := func(monitor string) string {
-		return fmt.Sprintf("Stuck mail gave %s. In %s healthy days, one host sent %s false alerts, and three hosts sent none. %s",
+		return fmt.Sprintf("Stuck mail gave %s. In %s healthy days, one host sent %s false alerts, and three hosts sent none. "+
+			"A real host checks its own network more closely, so it should send fewer. %s",
 			f.outcome(monitor+": all held"), one[1], one[3], f.describeIncidents(monitor))
 	}
 	if summarize(oneHost) != summarize(threeHosts) {
@@ -100,9 +101,9 @@ func (f figures) describeIncidents(monitor string) string {
 
 	const share = "share of mail"
 	return fmt.Sprintf("Of %d public incidents, we estimate that it would have sent an alert for %d, and a ticket for %d. "+
-		"It sees all %d in which everybody's mail stopped or was delayed, and %d of %d that affected a share of the mail.",
+		"It alerts for all %d in which everybody's mail stopped or was delayed, and for %d of %d that affected a share of the mail.",
 		sum(incidents, "all"), sum(alerts, "all"), sum(tickets, "all"),
-		sum(incidents, ofEverybody...), sum(alerts, share)+sum(tickets, share), sum(incidents, share))
+		sum(incidents, ofEverybody...), sum(alerts, share), sum(incidents, share))
 }
 
 func TestTheReadmeHasTheSimulatorsFigures(t *testing.T) {
