@@ -145,10 +145,11 @@ func (in Incident) HasOneDowntime() bool {
 	})
 }
 
-// WasUneven reports whether some domains of a group were down for clearly less time than others.
+// WasUneven reports whether some of several domains were down for clearly less time than others.
 func (in Incident) WasUneven() bool {
 	longest := in.Longest().Downtime
-	return in.IsWidespread() && slices.ContainsFunc(in.AllServices(), func(service string) bool {
+	_, domains := in.AffectedDomains()
+	return domains > 1 && slices.ContainsFunc(in.AllServices(), func(service string) bool {
 		return longest-in.FiguresOf(in.MeasuredFor(service)).Downtime > sameRepair
 	})
 }
