@@ -91,7 +91,24 @@ func (s *scope) explainsContent(c *sample) bool {
 	isInMailbox := func(part *scope) bool { return part.mailboxes.Has(c.Mailbox) && part.explainsContent(c) }
 
 	return slices.ContainsFunc(s.blockages, isDuring) || slices.ContainsFunc(s.shares, isCovered) ||
-		len(s.services) == 1 && slices.ContainsFunc(s.parts, isInMailbox)
+		len(s.services) == 1 && slices.ContainsFunc(s.parts, isInMailbox) ||
+		len(s.services) > 1 && s.plainFailsAround(c)
+}
+
+// plainFailsAround reports whether the last plain canary before a content canary, or the first after it, has failed on
+// its way to the same mailbox. A domain of a group can be down with too few canaries for a blockage of its own.
+func (s *scope) plainFailsAround(content *sample) (hasFailed bool) {
+	for _, c := range s.samples {
+		isSameMailbox := c.Service == content.Service && c.Mailbox == content.Mailbox
+		if !isSameMailbox || !s.isCounted(c) || c.kind != arrived && !c.kind.isFailure() {
+			continue
+		}
+		if c.at.After(content.at) {
+			return hasFailed || c.kind != arrived
+		}
+		hasFailed = c.kind != arrived
+	}
+	return hasFailed
 }
 
 // unsteadyAfterBlockage is how long the content canaries get no follow-ups after a blockage, since that may come back.
