@@ -77,6 +77,24 @@ func (o *outage) listUntried() []string {
 	return slices.DeleteFunc(o.listInGroups(), func(service string) bool { return !o.verdict(service).Own.IsUnproven })
 }
 
+// listWithoutArrival is listUntried, and while the incident is open, also has those whose own mail has only failed.
+func (o *outage) listWithoutArrival() []string {
+	return slices.DeleteFunc(o.listInGroups(), func(service string) bool {
+		hasFailed := o.isOpen() && o.hasOnlyFailed(service)
+		return !hasFailed && !o.verdict(service).Own.IsUnproven
+	})
+}
+
+// listSpared returns the services in the incident's groups whose own mail has worked throughout.
+func (o *outage) listSpared() []string {
+	return slices.DeleteFunc(o.listInGroups(), func(service string) bool { return !o.isSpared(service) })
+}
+
+func (o *outage) isSpared(service string) bool {
+	own := o.verdict(service).Own
+	return own.IsSpared && !own.Selective.After(o.Opened)
+}
+
 // listInGroups returns all services of the groups that the incident has hit.
 func (o *outage) listInGroups() []string {
 	isHit := map[string]bool{}
@@ -102,12 +120,8 @@ func (o *outage) countAffected(inferred map[string][]string) int {
 		most = max(most, o.countDomains(slices.Concat(append(slices.Collect(maps.Values(inferred)), o.Services)...)))
 	}
 
-	isSpared := func(service string) bool {
-		own := o.verdict(service).Own
-		return own.IsSpared && !own.Selective.After(o.Opened)
-	}
-	if all := o.listInGroups(); slices.ContainsFunc(all, isSpared) {
-		most = min(most, o.countDomains(append(slices.DeleteFunc(all, isSpared), o.Services...)))
+	if all := o.listInGroups(); slices.ContainsFunc(all, o.isSpared) {
+		most = min(most, o.countDomains(append(slices.DeleteFunc(all, o.isSpared), o.Services...)))
 	}
 	return most
 }

@@ -306,6 +306,11 @@ func (f *flow) addDetail(v *verdict.Verdict, detail string, s span) {
 }
 
 func (f *flow) addOwn(own *verdict.Own, s span) {
+	if s.mark == 'n' {
+		own.Arrival, own.Stuck = start, s.from
+		return
+	}
+
 	own.IsUnproven = isOneOf(s.mark, "uxUX")
 	if isOneOf(s.mark, "ux") {
 		own.TriedUntil = s.from.Add(15 * time.Minute)

@@ -4,8 +4,11 @@ package scenario
 
 import (
 	"fmt"
+	"regexp"
 	"testing"
 	"time"
+
+	"mailquorum/internal/api"
 )
 
 // A gateway fails for some of its customers. Each must get the downtime that its own test messages show.
@@ -101,4 +104,28 @@ func skipIfShort(t *testing.T) {
 		t.Skip("make stories runs it")
 	}
 	t.Parallel()
+}
+
+// The arrivals of the spared domains end the group's blockage again and again. The others fail all the time, so no
+// text may say that they work, that their outage comes and goes, or that only their attachments fail.
+func TestSparedDomainsSayNothingOfTheOthers(t *testing.T) {
+	skipIfShort(t)
+	untrue := regexp.MustCompile(`is working again|was interrupted|closes once|links or attachments`)
+	for name, fault := range faultsOfDomains {
+		s, err := Parse(name, "regions a b c\ndomains 8\noutside 2\nlimit 100 500\nworked\nage 20m\nuntil +70m\n"+
+			"+0m-+45m all:~^d0[0-5].*from "+fault)
+		if err != nil {
+			t.Fatal(err)
+		}
+
+		for seed := range uint64(3) {
+			r := s.Vary(*firstSeed + seed).Run()
+			for _, said := range r.Said {
+				isDuring := said.At.Sub(r.Scenario.Begin) < 45*time.Minute || said.Subject.Kind() == api.SubjectContent
+				if words := untrue.FindString(said.Text + said.Message.String()); isDuring && words != "" {
+					t.Errorf("%s, seed %d: the text of %s says %q", name, *firstSeed+seed, r.clock(said.At), words)
+				}
+			}
+		}
+	}
 }

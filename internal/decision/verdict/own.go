@@ -13,6 +13,7 @@ import (
 // Own is what a domain's own canaries say of the trouble of its group. It is zero for a domain without a group.
 type Own struct {
 	Arrival time.Time // when one of its canaries last arrived, however late
+	Stuck   time.Time // when its newest canary was sent that was refused or is overdue, in any voting region
 
 	// Selective is when the group's newest trouble began, if that hits only some domains (package reach). Otherwise it
 	// is zero, and so are Works and IsSpared.
@@ -30,6 +31,9 @@ type Own struct {
 	// not come from a quorum.
 	Failures *Finding
 }
+
+// HasOnlyFailedSince reports whether a canary of the domain has failed since t, and none has arrived.
+func (o Own) HasOnlyFailedSince(t time.Time) bool { return !o.Stuck.Before(t) && o.Arrival.Before(t) }
 
 // After a group's stop of longStop or more, each of its domains is tried, for at most tryPeriod. If a domain's canary
 // does not arrive, the next region sends one after tryGap. Those that still fail then get one every watchGap at most.
@@ -129,7 +133,7 @@ func (s *scope) spareFollowUps(doubts []Doubt) {
 // failed has its open failures.
 func (s *scope) findOwn(trouble reach.Trouble, stop *blockage, failed []*sample) Own {
 	course := trouble.Courses[s.service().Name]
-	own := Own{Arrival: s.latest.Arrival, Selective: trouble.From, Works: course.WorkingSince()}
+	own := Own{Arrival: s.latest.Arrival, Stuck: s.latest.Stuck, Selective: trouble.From, Works: course.WorkingSince()}
 	own.IsSpared = course.IsSpared && own.Works.Equal(trouble.From)
 	own.IsUnproven = own.Works.IsZero() && own.Arrival.Before(instant.Max(stop.until, trouble.From))
 
