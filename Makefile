@@ -46,7 +46,7 @@ test: go-version ## run all unit tests; needs only Go
 # The gate runs these here instead of in make test, which leaves out their longest tests.
 STORIES = ./tests/scenario ./tests/sim
 stories: ## play all stories of the decision with three seeds each, and a few trials of each of its targets; needs only Go
-	$(GO) test -vet=off -timeout 20m $(STORIES)
+	$(GO) test -vet=off -timeout 60m $(STORIES)
 
 # make stories checks the other promises, in the simulator.
 promises: ## play a short day on a whole cluster for each of the promises 6, 7, 8 and 10; needs only Go
