@@ -5,6 +5,7 @@ import (
 	"net/textproto"
 	"os"
 	"strings"
+	"syscall"
 	"testing"
 
 	"github.com/spf13/cobra"
@@ -31,12 +32,16 @@ func TestEveryCommandNamesItsMissingArgument(t *testing.T) {
 }
 
 func TestACommandAdvisesSudoBeforeAToken(t *testing.T) {
-	if os.Geteuid() == 0 {
-		t.Skip("root may read everything")
-	}
 	h := newWorld(t).newHost("eu")
 	h.Setenv("MAILQUORUM_TOKEN", "")
 	h.must(os.Mkdir("eu", 0))
+	if os.Geteuid() == 0 { // root may read everything
+		const nobody = 65534
+		if err := syscall.Seteuid(nobody); err != nil {
+			t.Skipf("cannot become an ordinary user: %v", err)
+		}
+		defer func() { h.must(syscall.Seteuid(0)) }()
+	}
 
 	const line = "incidents acknowledge delivery/acme/1"
 	h.want(exitUsage, line, "with sudo. Otherwise it needs --token")
