@@ -74,6 +74,37 @@ func TestTheOutageOf2013AtAServiceProvider(t *testing.T) {
 	})
 }
 
+// Two teams look after four customers each, and the outage spares one of each team's. The first team's customers are
+// repaired first.
+func TestTwoTeamsShareAnOutageThatIsRepairedInStages(t *testing.T) {
+	file := withOtherTeam(CustomersFile(8))
+	for i := 5; i <= 8; i++ {
+		file = edited(file, "account: "+Customer(i), "alerts: {page: [other-team]}, account: "+Customer(i))
+	}
+
+	inBubble(t, file, func(b *bubble) {
+		time.Sleep(15 * time.Minute)
+		for _, i := range []int{1, 2, 3, 5, 6, 7} {
+			b.Gateway.Set(mailsim.Hold, "@"+CustomerDomain(i))
+		}
+		time.Sleep(25 * time.Minute)
+		if !b.Room.has("c004.test and c008.test is not affected") || b.Room.has("working again") {
+			b.Errorf("want the spared customers named, and no word of a recovery: %q", b.Room.Messages())
+		}
+
+		b.repairCustomers([]int{1, 2, 3})
+		time.Sleep(20 * time.Minute)
+		if !b.awaitAlert(b.OtherTeam, 1).Open() {
+			b.Error("the second team's alert was resolved while its customers' mail was still held")
+		}
+
+		b.repairCustomers([]int{5, 6, 7})
+		time.Sleep(20 * time.Minute)
+		b.oneOfEach(b.Pager)
+		b.oneOfEach(b.OtherTeam)
+	})
+}
+
 func (b *bubble) repairCustomers(customers []int) {
 	for _, i := range customers {
 		b.Gateway.Release("@" + CustomerDomain(i))
