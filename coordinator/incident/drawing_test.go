@@ -29,7 +29,7 @@ package incident
 //	in box1      x that mailbox gets no mail, f it loses a part; box2 and box3 are the same
 //	in setup     w the direction has never worked, x it also fails
 //	in change    m the MX has changed, i an MX is idle, s SPF has changed, u the MX is known to be the usual one
-//	in own       n its own mail has failed, and only other domains' mail has arrived since minute 0;
+//	in own       a its own mail has arrived; n it has failed, and only other domains' has arrived since minute 0;
 //	             after the group's long stop: u its own mail has not arrived, x it has also failed;
 //	             in a trouble that has hit only some domains since minute 1: U and X the same, s spared, f spared at first
 //	in config    r the service is removed, m it is moved to another provider
@@ -86,7 +86,7 @@ var detailMarks = map[string]string{
 	"box3":     ".-xf",
 	"setup":    ".wx",
 	"change":   ".misu",
-	"own":      ".nuxUXsf",
+	"own":      ".anuxUXsf",
 	"config":   ".rm",
 }
 

@@ -310,6 +310,10 @@ func (f *flow) addOwn(own *verdict.Own, s span) {
 		own.Arrival, own.Stuck = start, s.from
 		return
 	}
+	if s.mark == 'a' {
+		own.Arrival = s.from
+		return
+	}
 
 	own.IsUnproven = isOneOf(s.mark, "uxUX")
 	if isOneOf(s.mark, "ux") {
