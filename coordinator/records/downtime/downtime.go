@@ -30,7 +30,7 @@ import (
 
 // RuleVersion numbers the rules of Measure. Raise it with each change of their results: coordinators then drop the
 // spans that they have saved, and measure the past anew.
-const RuleVersion = 6
+const RuleVersion = 7
 
 // State is what is known of a service's mail at some time.
 type State uint8
@@ -101,7 +101,7 @@ func Measure(in Input) map[string][]Span {
 	var selective []reach.Trouble
 	working := withoutSetups(byService)
 	if len(working) > 1 {
-		all := mergeGroup(working, in.Stays)
+		all := mergeGroup(working)
 		group, selective = all.measure(nil), all.findSelective()
 	}
 
@@ -110,7 +110,7 @@ func Measure(in Input) map[string][]Span {
 		m.takesTurns = len(working) > 1
 		own := m.measure(group.down)
 		own.untested = m.findUntested(in.IsEstablished[service])
-		own.down = own.down.without(m.findLulls(own.down, union(group.down, group.unreadable)))
+		own.down = own.down.without(m.findLulls(own.down, union(group.down, group.unreadable, m.findTimeElsewhere())))
 		own.unconfirmed = own.unconfirmed.without(m.findLulls(own.unconfirmed, union(group.down, group.unconfirmed)))
 		for _, t := range selective {
 			m.addCourse(&own, t, t.Courses[service], group)
@@ -141,7 +141,7 @@ func (m *mail) measure(groupDown periods) (f findings) {
 	m.markLocalFailures()
 
 	regions := m.followRegions()
-	f.setup = m.findSetup()
+	f.setup = m.setup
 	f.down = m.findDowntime(regions)
 	f.unreadable = m.findUnreadable(regions)
 	f.blind = m.findBlindness(regions)
@@ -176,7 +176,7 @@ func (m *mail) findUnconfirmed(r regions, groupDown periods) periods {
 
 // findLulls returns the parts of a domain's own downtime in which the rest of its group worked again. A domain that
 // takes turns with many others may not be tested for hours after the outage. So its downtime goes on only if one of its
-// own canaries has failed in that time.
+// own canaries has failed in that time. The same holds after it was moved from another provider.
 func (m *mail) findLulls(own, group periods) periods {
 	return own.without(group).keep(func(p period) bool {
 		followsGroup := group.contains(p.from - 1)

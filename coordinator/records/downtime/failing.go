@@ -216,7 +216,7 @@ func (m *mail) findDowntime(r regions) periods {
 
 	down := agreed(m.quorum, counted).within(union(r.failing...))
 	down = m.backdate(down, r.events, failure).keep(func(p period) bool {
-		return p.to-p.from >= m.scale(minDowntime) && m.failsInParts(reach.Widespread, m.sentIn(p)) && m.hasStopped(p)
+		return p.to-p.from >= m.scale(minDowntime) && m.failsWidely(p) && m.hasStopped(p)
 	})
 
 	// If no region was failing for a while and most could not test, that time is unknown, even between two outages.

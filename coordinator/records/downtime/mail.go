@@ -8,7 +8,6 @@ import (
 	"sort"
 	"time"
 
-	"mailquorum/internal/api"
 	"mailquorum/internal/decision/excuse"
 	"mailquorum/internal/decision/quorum"
 	"mailquorum/internal/decision/reach"
@@ -23,6 +22,9 @@ type mail struct {
 	scans    []canary // the periods in which a mailbox could not be read
 	pauses   []canary // the times in which a region did not run
 
+	stay  period  // when a service had this provider
+	setup periods // when it had never worked
+
 	quorum   quorum.Rule
 	senders  int   // how many regions take turns
 	parts    int   // how many mailboxes a service has, or how many services a group
@@ -31,7 +33,8 @@ type mail struct {
 	isGroup  bool
 	timing   roster.Timing
 
-	takesTurns bool // it is the mail of one domain of a group
+	takesTurns bool      // it is the mail of one domain of a group
+	absences   []periods // for each service of a group, when it had another provider or was being set up
 }
 
 // canary is one canary, or one period in which a mailbox could not be read or a region did not run.
@@ -75,8 +78,17 @@ func readMail(in Input, service string, lanes []Lane) *mail {
 		}
 	}
 	m.sortCanaries()
+
+	m.setup = m.findSetup()
+	m.stay = period{in.Stays[service].From.UnixMilli(), math.MaxInt64}
+	if left := in.Stays[service].To; !left.IsZero() {
+		m.stay.to = left.UnixMilli()
+	}
 	return m
 }
+
+// findTimeElsewhere returns when a service had another provider.
+func (m *mail) findTimeElsewhere() periods { return periods{m.window}.without(periods{m.stay}) }
 
 func (m *mail) addSeries(from *source, r *Series) {
 	if r.Result.IsScan {
@@ -111,22 +123,18 @@ func (m *mail) sortCanaries() {
 }
 
 // mergeGroup returns the canaries of all services of a group. It leaves out those that were sent through another
-// provider, as Input.Stays shows.
-func mergeGroup(byService map[string]*mail, stays map[string]api.Range) *mail {
+// provider.
+func mergeGroup(byService map[string]*mail) *mail {
 	services := slices.Sorted(maps.Keys(byService))
 	group := *byService[services[0]]
-	group.canaries, group.scans, group.pauses = nil, nil, nil
+	group.canaries, group.scans, group.pauses, group.setup = nil, nil, nil, nil
 	group.parts = len(services)
 	group.isGroup = true
 
 	for _, service := range services {
 		m := byService[service]
-		stay := period{stays[service].From.UnixMilli(), math.MaxInt64}
-		if left := stays[service].To; !left.IsZero() {
-			stay.to = left.UnixMilli()
-		}
-
-		group.canaries = append(group.canaries, m.sentIn(stay)...)
+		group.absences = append(group.absences, union(m.setup, m.findTimeElsewhere()))
+		group.canaries = append(group.canaries, m.sentIn(m.stay)...)
 		group.scans = append(group.scans, m.scans...)
 		group.pauses = append(group.pauses, m.pauses...)
 		group.window = period{max(group.window.from, m.window.from), min(group.window.to, m.window.to)}
@@ -179,6 +187,18 @@ func (m *mail) failsInParts(n int, canaries []canary) bool {
 		}
 	}
 	return len(parts) >= min(n, m.parts)
+}
+
+// failsWidely reports whether the failures of a period are in five domains or mailboxes, or in all that there were when
+// it began.
+func (m *mail) failsWidely(p period) bool {
+	present := m.parts
+	for _, absence := range m.absences {
+		if absence.contains(p.from) {
+			present--
+		}
+	}
+	return m.failsInParts(min(reach.Widespread, present), m.sentIn(p))
 }
 
 // markLocalFailures marks the failures that are the trouble of a single route, mailbox or domain. Follow-ups go where

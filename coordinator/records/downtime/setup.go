@@ -69,7 +69,7 @@ func withoutSetups(byService map[string]*mail) map[string]*mail {
 	working := map[string]*mail{}
 	for service, m := range byService {
 		rest := *m
-		for _, p := range m.findSetup() {
+		for _, p := range m.setup {
 			rest.canaries = m.sentIn(period{p.to, m.window.to})
 			rest.scans = nil
 			for _, scan := range m.scans {
