@@ -64,6 +64,9 @@ func (s *scope) judgeDomains(now time.Time, doubts *[]Doubt) {
 	if !trouble.From.IsZero() && len(failures) > confirmedAlone && s.hasAlertedSince(trouble.From) {
 		s.spareFollowUps(*doubts)
 	}
+	if trouble.From.IsZero() {
+		s.retestWorking(doubts)
+	}
 	if s.isBlocked() {
 		return
 	}
@@ -80,6 +83,37 @@ func (s *scope) judgeDomains(now time.Time, doubts *[]Doubt) {
 		case hasAlerted && part.tested.Before(began):
 			s.tryDomain(i, began, 0, doubts)
 		}
+	}
+}
+
+// retestWorking asks each region that fails again just after the group's blockage for a canary in a domain that has
+// only worked. Its other follow-ups go to the domains that have waited longest, and could use up the reserve without
+// showing whether the outage is back for all, or was never over for most.
+func (s *scope) retestWorking(doubts *[]Doubt) {
+	for _, region := range s.voters.Members() {
+		r := s.regions[region].openRun()
+		i := slices.IndexFunc(s.blockages, func(b *blockage) bool {
+			return r != nil && r.first().Sub(b.ended).Abs() < s.timing.Deadline
+		})
+		if i < 0 {
+			continue
+		}
+
+		onset := s.blockages[i].failures[0].at
+		working := slices.DeleteFunc(slices.Clone(s.parts), func(part *scope) bool {
+			return !part.latest.WorksSince(onset) || part.latest.HasFailedSince(onset)
+		})
+		if len(working) == 0 || len(working) >= MaxTried { // other follow-ups will reach some of so many
+			continue
+		}
+		working[region%len(working)].followUp(doubts).addDoubt(Doubt{
+			Routes:  s.routes,
+			Regions: 1 << region,
+			Since:   r.failures[0].noticed,
+			MinGap:  s.timing.Scale(tryGap),
+			Urgency: Recovering,
+			Asker:   region,
+		})
 	}
 }
 
