@@ -15,6 +15,7 @@ import (
 	"mailquorum/internal/api"
 	"mailquorum/internal/instant"
 	"mailquorum/internal/wording"
+	"mailquorum/probes"
 	"mailquorum/setup"
 	"mailquorum/tests/fake/mailsim"
 )
@@ -28,12 +29,12 @@ import (
 func TestSearchCustomers(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
-	for i := range *searches {
+	for i := range max(*searches, 2) { // at least one seed has the default limits
 		seed := *firstOf + uint64(i)
 		play := func(name string, outages ...func(*customerTale)) {
 			t.Run(fmt.Sprint(name, "/seed-", seed), func(t *testing.T) {
-				t.Logf("to play it again: go test ./tests/cluster -run TestSearchCustomers/%s -seed %d -v", name, seed)
-				s := &customerTale{random: rand.New(rand.NewPCG(seed, 12))}
+				t.Logf("to play it again: go test ./tests/cluster -run %s -seed %d -v", t.Name(), seed)
+				s := &customerTale{random: rand.New(rand.NewPCG(seed, 12)), closeLimit: closedWithin}
 				inWorld(t, s.writeFile(seed%2 == 0), func(b *bubble) {
 					s.bubble = b
 					b.must(b.StartCluster(b.Context()))
@@ -65,6 +66,17 @@ type customerTale struct {
 	// left is when a domain was last taken from the broken gateway. Its failures go with it, so the state of the others
 	// can be unknown until further ones have had their turns.
 	left time.Time
+
+	// joined is when a domain was last moved to the broken gateway. Its mail still arrives during apply, as it does when
+	// a sender has cached the old MX, and the outage of the others must then be confirmed again.
+	joined time.Time
+
+	closeLimit time.Duration // how long after the repair the present incident may stay open
+
+	// needsOwnTurn is set if the outage spares some domains, and is shorter than a turn. Nothing is then expected for a
+	// domain before its own first test message in it.
+	needsOwnTurn bool
+	began        time.Time // when that outage began
 }
 
 type customerTruth struct {
@@ -130,11 +142,35 @@ func (s *customerTale) interval() (longest time.Duration) {
 	return longest
 }
 
+// findTurn returns when the first plain inbound test message after a time was sent to a domain, or else the present.
+func (s *customerTale) findTurn(c *customerTruth, after time.Time) time.Time {
+	first := time.Now()
+	for _, h := range s.Hosts {
+		s.must(h.Parts().Journal.All(after, first, func(sent probes.Canary) {
+			if sent.Service == c.domain+"-inbound" && !sent.IsContent {
+				first = instant.Min(first, sent.Sent)
+			}
+		}))
+	}
+	return first
+}
+
+// isTooEarly reports whether a domain needs its own turn, and has not had it at least that long ago.
+func (s *customerTale) isTooEarly(c *customerTruth, wait time.Duration) bool {
+	return s.needsOwnTurn && c.gateway == "acme" && time.Since(s.findTurn(c, s.began)) < wait
+}
+
+// isUntried reports whether a repaired domain still waits for its turn, because no follow-ups were left for it.
+func (s *customerTale) isUntried(c *customerTruth) bool {
+	return s.interval() > noticedWithin && time.Since(s.findTurn(c, c.outages[len(c.outages)-1].To)) < time.Minute
+}
+
 func (s *customerTale) tell(what ...any) { s.Log(time.Now().UTC().Format(time.TimeOnly), what) }
 
 // playStages spares one or two of Acme's eight domains, and repairs one or two of the others later than the rest.
 func (s *customerTale) playStages() {
 	s.broken, s.fault = "acme", mailsim.Hold
+	s.needsOwnTurn, s.began = s.interval() > noticedWithin, time.Now()
 	behind := slices.DeleteFunc(s.monitored(), func(c *customerTruth) bool { return c.gateway != s.broken })
 	s.random.Shuffle(len(behind), func(i, j int) { behind[i], behind[j] = behind[j], behind[i] })
 	exempt := func(n int) {
@@ -179,7 +215,12 @@ func (s *customerTale) playOutage() {
 	s.tell(s.broken, "works")
 	s.broken = ""
 	s.setFaults()
-	s.watch(closedWithin + time.Minute)
+	s.watch(s.closeLimit + time.Minute)
+
+	// The next outage is a relapse with a longer hold-down, and the default limits have few follow-ups left for it.
+	if s.interval() > noticedWithin {
+		s.closeLimit = closedWithin + 15*time.Minute
+	}
 }
 
 // setFaults lets the mail of the domains behind the broken gateway fail, and delivers that of all others.
@@ -229,7 +270,9 @@ func (s *customerTale) move() {
 	before := c.domainLine()
 	c.gateway, c.changed = twoGateways[1-slices.Index(twoGateways, c.gateway)], time.Now()
 	s.tell("move", c.domain, "to", c.gateway)
-	if c.gateway != s.broken {
+	if c.gateway == s.broken {
+		s.joined = time.Now()
+	} else {
 		s.left = time.Now()
 	}
 	s.edit(before, c.domainLine())
@@ -253,6 +296,7 @@ func (s *customerTale) nameEverybody() {
 const (
 	noticedWithin = 12 * time.Minute
 	closedWithin  = 30 * time.Minute
+	provenWithin  = 7 * time.Minute // after a domain's own test message, which has five minutes to arrive
 )
 
 // watch checks the public views at once, every two minutes, and at the end of a while.
@@ -298,24 +342,27 @@ func (s *customerTale) checkView(c *customerTruth) {
 	for _, row := range summary.Components {
 		isDown := strings.HasSuffix(row.Status, "_outage")
 		hasHadTurn := time.Since(c.changed) > 2*s.interval()
-		switch {
-		case !strings.HasPrefix(row.Name, "Incoming"), c.outages == nil:
+		switch isInbound := strings.HasPrefix(row.Name, "Incoming"); {
+		case isInbound && s.isTooEarly(c, time.Minute):
+		case !isInbound, c.outages == nil:
 			want(!isDown, "no outage of "+row.Name)
 		case c.steadyFor() < noticedWithin:
 		case c.isFailing():
-			mayBeUnknown := !hasHadTurn || time.Since(s.left) < s.interval()
+			mayBeUnknown := !hasHadTurn || time.Since(s.left) < s.interval() ||
+				time.Since(s.joined) < provenWithin || s.isTooEarly(c, provenWithin)
 			want(isDown || mayBeUnknown && row.Status != "operational", "an outage")
 			want(!strings.Contains(page, "Email works"), "no good news")
 			want(!isDown || strings.Contains(page, "Who is affected"), "an incident that lasts")
 		default:
-			want(row.Status == "operational" || !hasHadTurn && !isDown, "a recovery")
+			want(row.Status == "operational" || !isDown && (!hasHadTurn || s.isUntried(c)), "a recovery")
 		}
 	}
 
 	switch {
+	case c.outages == nil && s.needsOwnTurn && c.gateway == "acme": // checkUptime limits what is inferred before its turn
 	case c.outages == nil:
 		want(strings.Contains(page, "None so far."), "no incident")
-	case s.broken == "" && c.steadyFor() > closedWithin:
+	case s.broken == "" && c.steadyFor() > s.closeLimit:
 		want(len(summary.Incidents) == 0 && !strings.Contains(page, "may still be waiting"), "nothing left open")
 		want(c.isNew || c.outages[0].To.Sub(c.outages[0].From) < noticedWithin || !strings.Contains(page, "None so far."),
 			"its past incident")
@@ -347,9 +394,16 @@ func (s *customerTale) checkUptime(c *customerTruth) {
 	var least, most time.Duration
 	for _, o := range c.outages {
 		most += o.To.Sub(o.From) + outageSlack
+		if s.needsOwnTurn {
+			o.From = s.findTurn(c, o.From)
+		}
 		if !c.isNew { // a new domain's time counts only from its first arrival
 			least += max(0, o.To.Sub(o.From)-outageSlack)
 		}
+	}
+
+	if c.outages == nil && s.needsOwnTurn && c.gateway == "acme" {
+		most = min(outageSlack, s.findTurn(c, s.began).Sub(s.began))
 	}
 
 	a := s.inboundAccountOf(c.domain)
