@@ -76,7 +76,7 @@ type customerTale struct {
 	// needsOwnTurn is set if the outage spares some domains, and is shorter than a turn. Nothing is then expected for a
 	// domain before its own first test message in it.
 	needsOwnTurn bool
-	began        time.Time // when that outage began
+	began        time.Time // its first failed test message; an earlier arrival shows nothing
 }
 
 type customerTruth struct {
@@ -170,7 +170,7 @@ func (s *customerTale) tell(what ...any) { s.Log(time.Now().UTC().Format(time.Ti
 // playStages spares one or two of Acme's eight domains, and repairs one or two of the others later than the rest.
 func (s *customerTale) playStages() {
 	s.broken, s.fault = "acme", mailsim.Hold
-	s.needsOwnTurn, s.began = s.interval() > noticedWithin, time.Now()
+	s.needsOwnTurn = s.interval() > noticedWithin
 	behind := slices.DeleteFunc(s.monitored(), func(c *customerTruth) bool { return c.gateway != s.broken })
 	s.random.Shuffle(len(behind), func(i, j int) { behind[i], behind[j] = behind[j], behind[i] })
 	exempt := func(n int) {
@@ -186,6 +186,12 @@ func (s *customerTale) playStages() {
 	s.tell(s.broken, s.fault)
 	exempt(1 + s.random.IntN(2))
 	time.Sleep(noticedWithin) // until then, the outage may be inferred for the spared domains too
+	s.began = time.Now()
+	for _, c := range behind {
+		if c.isFailing() {
+			s.began = instant.Min(s.began, s.findTurn(c, c.outages[0].From).Truncate(time.Second))
+		}
+	}
 	s.watch(4 * time.Minute)
 
 	exempt(len(behind) - 1 - s.random.IntN(2))
@@ -403,7 +409,7 @@ func (s *customerTale) checkUptime(c *customerTruth) {
 	}
 
 	if c.outages == nil && s.needsOwnTurn && c.gateway == "acme" {
-		most = min(outageSlack, s.findTurn(c, s.began).Sub(s.began))
+		most = min(outageSlack, s.findTurn(c, s.began).Sub(s.began)+time.Minute) // downtime is in whole minutes
 	}
 
 	a := s.inboundAccountOf(c.domain)
