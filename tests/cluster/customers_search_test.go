@@ -379,6 +379,9 @@ func (s *customerTale) checkView(c *customerTruth) {
 func (s *customerTale) checkPast() {
 	s.wantNoText("/public/", "may still be waiting", "-inbound")
 	s.wantNoText("/", "may still be waiting", "-inbound")
+
+	// The metrics and the pages agree only if both are read in the same minute.
+	time.Sleep(time.Until(time.Now().Truncate(time.Minute).Add(time.Minute + time.Second)))
 	s.scrape(measured) // has the figures read
 	time.Sleep(2 * time.Second)
 
