@@ -43,8 +43,8 @@ func (t DeliveryTrouble) TimelineLine(event api.EventKind, before []MailFault, n
 	case api.EventEased:
 		return paragraphOf(onlyIf(news.Eased != nil, "The alert is no longer about "+news.Eased.String()+"."), headline)
 	case api.EventNamed:
-		if !t.hasOtherSuspects(before) && t.Changes == nil { // the headline alone would only repeat an earlier line
-			return paragraphOf("The assessment has been updated.", headline, paragraphOf(faults.evidence()...))
+		if !t.hasOtherSuspects(before) && t.Changes == nil {
+			return faults.reassessment()
 		}
 		return paragraphOf(headline, paragraphOf(t.Changes...))
 	case api.EventReopened:
@@ -70,10 +70,16 @@ func (t DeliveryTrouble) TimelineLine(event api.EventKind, before []MailFault, n
 		return paragraphOf("The trouble has got worse.", paragraphOf(worse.evidence()...))
 	}
 	if news.Joined == nil {
-		return headline
+		return faults.reassessment()
 	}
 	return paragraphOf(Capitalize(news.Joined.String())+" has now been affected for long enough to be reported.",
 		t.addedUp())
+}
+
+// reassessment is the timeline's line for an update whose headline alone would only repeat an earlier line.
+func (faults mailFaults) reassessment() string {
+	headline := onlyIf(len(faults) > 0, faults.headline()+".")
+	return paragraphOf("The assessment has been updated.", headline, paragraphOf(faults.evidence()...))
 }
 
 // hasOtherSuspects reports whether a fault is new, or has other suspects than earlier.
