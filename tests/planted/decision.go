@@ -20,6 +20,14 @@ var decisionBugs = []bug{
 	inDecision("the verdict's cache misses that a region abstains", "verdict/judge.go", " && a.Abstains == b.Abstains", ""),
 	inDecision("exactly a quorum counts as blind", "verdict/verdict.go",
 		"!quorum.IsMajority(v.CanTell(), v.N)", "v.CanTell() < v.Q || v.N > 1 && v.CanTell() == v.Q"),
+	{
+		name:     "decision: a backlog makes the monitor blind",
+		file:     "coordinator/incident/episode.go",
+		old:      "v.IsMajority(fails)",
+		new:      "v.Count(fails) < 0",
+		packages: "./coordinator/incident",
+		run:      "^TestRules$",
+	},
 }
 
 func inDecision(name, file, old, new string) bug {

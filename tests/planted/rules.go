@@ -66,8 +66,6 @@ var rules = []rule{
 		"coordinator/incident/outage.go", "(v.IsInDoubt || v.AwaitsMail)", "v.IsInDoubt"},
 	{"an earlier backlog ends no blockage", "stop-beside-a-backlog",
 		"internal/decision/verdict/run.go", "r.arrivals = s.dropStragglers(r.arrivals)", ""},
-	{"a backlog does not make the monitor blind", "backlog-during-a-stop",
-		"coordinator/incident/episode.go", "v.IsMajority(fails)", "v.Count(fails) < 0"},
 	{"the hold grows with each relapse", "mimecast-2019",
 		"coordinator/incident/course.go", "h.relapse(lull, o.timing)", ""},
 	{"other suspects are a new incident", "another-company-fails",
