@@ -88,14 +88,15 @@ func (s *scope) judgeDomains(now time.Time, doubts *[]Doubt) {
 
 // retestWorking asks each region that fails again just after the group's blockage for a canary in a domain that has
 // only worked. Its other follow-ups go to the domains that have waited longest, and could use up the reserve without
-// showing whether the outage is back for all, or was never over for most.
+// showing whether the outage is back for all, or was never over for most. It waits for the alert, since each arrival
+// would put that off.
 func (s *scope) retestWorking(doubts *[]Doubt) {
 	for _, region := range s.voters.Members() {
 		r := s.regions[region].openRun()
 		i := slices.IndexFunc(s.blockages, func(b *blockage) bool {
 			return r != nil && r.first().Sub(b.ended).Abs() < s.timing.Deadline
 		})
-		if i < 0 {
+		if i < 0 || !s.hasAlertedSince(s.blockages[i].failures[0].at) {
 			continue
 		}
 
