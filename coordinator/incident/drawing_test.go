@@ -31,7 +31,8 @@ package incident
 //	in change    m the MX has changed, i an MX is idle, s SPF has changed, u the MX is known to be the usual one
 //	in own       a its own mail has arrived; n it has failed, and only other domains' has arrived since minute 0;
 //	             after the group's long stop: u its own mail has not arrived, x it has also failed;
-//	             in a trouble that has hit only some domains since minute 1: U and X the same, s spared, f spared at first
+//	             in a trouble that has hit only some domains since minute 1: U and X the same, s spared, f spared at first;
+//	             Q as X, but it has failed in a quorum
 //	in config    r the service is removed, m it is moved to another provider
 //
 // The regions a, b and c see what the service's line says, unless they have a line such as "in a" or "in bc":
@@ -86,7 +87,7 @@ var detailMarks = map[string]string{
 	"box3":     ".-xf",
 	"setup":    ".wx",
 	"change":   ".misu",
-	"own":      ".anuxUXsf",
+	"own":      ".-anuxUXQsf",
 	"config":   ".rm",
 }
 

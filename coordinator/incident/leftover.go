@@ -12,7 +12,7 @@ import (
 
 // This file keeps an alert open until the last domain of a group works. Few follow-ups may be left by then, and a
 // domain may have a turn only every few hours. So once a quorum has confirmed the group's outage, and somebody has been
-// woken for it, a domain's own failures are enough to show that it is hit.
+// woken for it, a domain's own failures are enough to show that it is hit. Until then, a quorum must have seen them.
 
 // updateLeftBehind finds the services whose own mail has only failed since the outage of their group. Each counts as
 // blocked until its mail arrives, even when the verdict has forgotten that outage.
@@ -33,6 +33,9 @@ func (o *outage) updateLeftBehind() {
 	for _, service := range o.services {
 		v, like := *o.verdict(service), alerted[o.groups[service]]
 		f, isLeft := o.findLeftBehind(service, v.Own)
+		if isLeft && like == nil && o.isOutageByItself(&v, f) {
+			like = o.findMember(service)
+		}
 		if !isLeft || like == nil {
 			continue
 		}
@@ -46,6 +49,13 @@ func (o *outage) updateLeftBehind() {
 		}
 	}
 	o.LeftBehind, o.amended = found, amended
+}
+
+// isOutageByItself reports whether a quorum has seen a domain's own failures, and they have gone on for long enough to
+// alert. Spared domains can end the blockage of a group just before it alerts, and leave no follow-ups to find another.
+func (o *outage) isOutageByItself(v *verdict.Verdict, failures verdict.Finding) bool {
+	hasFailed := func(b *verdict.Ballot) bool { return slices.Contains(failures.Regions, b.Region.Name) }
+	return v.IsQuorum(hasFailed) && failures.Length() >= o.service(v.Service).For
 }
 
 // hasClearerCause reports whether a service has suspects, and fewer than another.

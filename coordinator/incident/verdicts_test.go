@@ -315,7 +315,7 @@ func (f *flow) addOwn(own *verdict.Own, s span) {
 		return
 	}
 
-	own.IsUnproven = isOneOf(s.mark, "uxUX")
+	own.IsUnproven = isOneOf(s.mark, "uxUXQ")
 	if isOneOf(s.mark, "ux") {
 		own.TriedUntil = s.from.Add(15 * time.Minute)
 	} else {
@@ -323,6 +323,9 @@ func (f *flow) addOwn(own *verdict.Own, s span) {
 	}
 	if isOneOf(s.mark, "xX") {
 		own.Failures = new(f.newFinding(s, "a"))
+	}
+	if s.mark == 'Q' {
+		own.Failures = new(f.newFinding(s, "a", "b"))
 	}
 	if s.mark == 's' {
 		own.Works, own.IsSpared = own.Selective, true
