@@ -17,6 +17,8 @@ type News struct {
 
 	Stopped    MailFlows // has stopped for so long that somebody is woken again
 	StoppedFor time.Duration
+
+	LastLine string // the timeline's line before this event, or "" if it is not known
 }
 
 // TimelineLine says what has changed in the incident with an event. before holds the faults as they were at the last
@@ -69,8 +71,11 @@ func (t DeliveryTrouble) TimelineLine(event api.EventKind, before []MailFault, n
 		worse := slices.DeleteFunc(faults, func(f MailFault) bool { return !slices.Contains(news.Worse, f.MailFlow) })
 		return paragraphOf("The trouble has got worse.", paragraphOf(worse.evidence()...))
 	}
-	if news.Joined == nil {
+	if news.Joined == nil && strings.HasPrefix(news.LastLine, headline) {
 		return faults.reassessment()
+	}
+	if news.Joined == nil {
+		return headline
 	}
 	return paragraphOf(Capitalize(news.Joined.String())+" has now been affected for long enough to be reported.",
 		t.addedUp())
