@@ -200,10 +200,10 @@ func expandRepeats(marks string) string {
 	return marks
 }
 
-// Regions have letters. Domains, routes and mailboxes have digits.
+// Regions have letters. Domains, routes and mailboxes have digits, and 0 is the tenth.
 const (
 	letters = "abcdefg"
-	digits  = "123456789"
+	digits  = "1234567890"
 )
 
 func (d *drawing) parseIndexes(names, alphabet string) (indexes []int) {
