@@ -188,6 +188,25 @@ func withOwnRecovery(in api.Incident) []api.Event {
 	return own
 }
 
+// withoutUnprovenRecovery leaves out the present recovery of a group's incident while some of the reader's affected
+// mail is not known to work. A few spared domains are enough to end the blockage of their group.
+func (r Reader) withoutUnprovenRecovery(in api.Incident) api.Incident {
+	isUnproven := func(s api.Service) bool { return s.State == api.NotConfirmed && slices.Contains(in.Services, s.Name) }
+	if !in.Closed.IsZero() || !slices.ContainsFunc(r.Status.Services, isUnproven) {
+		return in
+	}
+
+	var relapse time.Time
+	for _, e := range in.Timeline {
+		if e.What == api.EventReopened {
+			relapse = e.At
+		}
+	}
+	in.Timeline = filter(in.Timeline, func(e api.Event) bool { return e.What != api.EventRecovering || e.At.Before(relapse) })
+	in.Recovering = time.Time{}
+	return in
+}
+
 // narrowNotices returns the notices that the providers on a path have shown to a domain, without who else got them.
 func narrowNotices(all []api.ProviderNotice, domain string, path *roster.Path) (own []api.ProviderNotice) {
 	for _, n := range all {

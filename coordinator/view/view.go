@@ -62,6 +62,7 @@ func (r Reader) ForPublic(all []api.Incident, updates []api.Remark) Public {
 			if own, ok := r.forPage(in.Confirmed(), r.Domain == ""); ok {
 				if in.IsWidespread() {
 					own.Timeline = withOwnRecovery(own)
+					own = r.withoutUnprovenRecovery(own)
 				}
 				p.Incidents = append(p.Incidents, r.Status.WithRecovery(own))
 			}

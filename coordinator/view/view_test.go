@@ -180,6 +180,44 @@ func TestThePublicHearsWhatAQuorumSawInAnyDomain(t *testing.T) {
 	}
 }
 
+func TestThePublicHearsOfAGroupsRecoveryOnlyWithEvidence(t *testing.T) {
+	recovering := func(in *api.Incident) {
+		at := func(minute time.Duration) time.Time { return in.Onset.Add(minute * time.Minute) }
+		in.State, in.Impacts, in.Spans = api.IncidentRecovering, nil, nil
+		in.DomainCount, in.Recovering = 8, at(30)
+		in.Timeline = []api.Event{
+			{At: at(2), What: api.EventOpened}, {At: at(10), What: api.EventRecovering},
+			{At: at(20), What: api.EventReopened}, {At: at(31), What: api.EventRecovering},
+		}
+	}
+	small := func(in *api.Incident) { in.DomainCount = 0 }
+
+	for name, c := range map[string]struct {
+		in                api.Incident
+		inbound, outbound api.State
+		want              string // the minutes of the recoveries
+	}{
+		"its mail has arrived":           {newOutage(named, recovering), api.Recovering, api.Up, "[10 30]"},
+		"only other domains' has":        {newOutage(named, recovering), api.NotConfirmed, api.Up, "[10]"},
+		"unaffected mail is in doubt":    {newOutage(named, recovering), api.Recovering, api.NotConfirmed, "[10 30]"},
+		"the doubt is about a later one": {newOutage(named, recovering, closed), api.NotConfirmed, api.Up, "[10 30]"},
+		"no group has vouched for it":    {newOutage(named, recovering, small), api.NotConfirmed, api.Up, "[10 30]"},
+	} {
+		r := readerOf(api.Service{Name: mine, State: c.inbound})
+		r.Status.Services = append(r.Status.Services, api.Service{Name: "own.test-outbound", State: c.outbound})
+
+		var minutes []float64
+		for _, e := range r.ForPublic([]api.Incident{c.in}, nil).Incidents[0].Milestones() {
+			if e.What == api.EventRecovering {
+				minutes = append(minutes, e.At.Sub(c.in.Onset).Minutes())
+			}
+		}
+		if got := fmt.Sprint(minutes); got != c.want {
+			t.Errorf("%s: email works again at the minutes %s, want %s", name, got, c.want)
+		}
+	}
+}
+
 func TestAnInferredServiceKeepsItsDomain(t *testing.T) {
 	withNames := func(in *api.Incident) { in.DomainNames = map[string]string{other: "other.test"} }
 	in := newOutage(withNames)

@@ -77,12 +77,7 @@ func TestTheOutageOf2013AtAServiceProvider(t *testing.T) {
 // Two teams look after four customers each, and the outage spares one of each team's. The first team's customers are
 // repaired first.
 func TestTwoTeamsShareAnOutageThatIsRepairedInStages(t *testing.T) {
-	file := withOtherTeam(CustomersFile(8))
-	for i := 5; i <= 8; i++ {
-		file = edited(file, "account: "+Customer(i), "alerts: {page: [other-team]}, account: "+Customer(i))
-	}
-
-	inBubble(t, file, func(b *bubble) {
+	inBubble(t, twoTeamsFile(), func(b *bubble) {
 		time.Sleep(15 * time.Minute)
 		for _, i := range []int{1, 2, 3, 5, 6, 7} {
 			b.Gateway.Set(mailsim.Hold, "@"+CustomerDomain(i))
@@ -103,6 +98,47 @@ func TestTwoTeamsShareAnOutageThatIsRepairedInStages(t *testing.T) {
 		b.oneOfEach(b.Pager)
 		b.oneOfEach(b.OtherTeam)
 	})
+}
+
+// With the default limits, one spared domain soon ends the blockage of its group, and few follow-ups are left to show
+// that the others still fail. Both teams must be woken, and no page may tell a held domain that its mail works.
+func TestASparedDomainBringsTheOthersNoGoodNews(t *testing.T) {
+	skipIfShort(t)
+	t.Parallel()
+	for name, outside := range map[string]string{"two outside mailboxes": "outside-1, outside-2", "one": "outside-1"} {
+		t.Run(name, func(t *testing.T) {
+			inWorld(t, strings.ReplaceAll(twoTeamsFile(), "outside-1, outside-2", outside), func(b *bubble) {
+				b.must(b.StartCluster(b.Context()))
+				time.Sleep(b.roster().IntervalOf(CustomerDomain(1)+"-inbound") + 2*time.Minute)
+
+				held := []int{2, 3, 4, 5, 6, 7, 8}
+				for _, i := range held {
+					b.Gateway.Set(mailsim.Hold, "@"+CustomerDomain(i))
+				}
+				for range 40 {
+					time.Sleep(30 * time.Second)
+					for _, i := range held {
+						b.wantNoText("/public/domains/"+CustomerDomain(i)+"/", "working again")
+					}
+				}
+
+				b.repairCustomers(held)
+				time.Sleep(closedWithin)
+				b.oneOfEach(b.Pager)
+				b.oneOfEach(b.OtherTeam)
+				b.wantText("/public/domains/c002.test/", "Email is working again.")
+			})
+		})
+	}
+}
+
+// twoTeamsFile has eight customers. The other team looks after the last four.
+func twoTeamsFile() string {
+	file := withOtherTeam(CustomersFile(8))
+	for i := 5; i <= 8; i++ {
+		file = edited(file, "account: "+Customer(i), "alerts: {page: [other-team]}, account: "+Customer(i))
+	}
+	return file
 }
 
 func (b *bubble) repairCustomers(customers []int) {
