@@ -131,7 +131,7 @@ func TestDomainThatIsDownHasNoGreenRegion(t *testing.T) {
 	_, body, _ := get(t, Handler(inferredOutage(), Options{}), "/?domain=d0.test")
 	card := regexp.MustCompile(`(?s)id="service-d0.test-inbound".*?</section>`).FindString(body)
 	wantTexts(t, "card of an untested service that is down",
-		card, []string{"not tested since the problem began"}, "#sign-up", "sight up")
+		card, []string{"no arrival since the problem began"}, "#sign-up", "sight up")
 }
 
 func TestNothingIsGreenBesideAProblem(t *testing.T) {
