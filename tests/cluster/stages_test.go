@@ -111,7 +111,7 @@ func TestASparedDomainBringsTheOthersNoGoodNews(t *testing.T) {
 				b.must(b.StartCluster(b.Context()))
 				time.Sleep(b.roster().IntervalOf(CustomerDomain(1)+"-inbound") + 2*time.Minute)
 
-				held := []int{2, 3, 4, 5, 6, 7, 8}
+				held, began := []int{2, 3, 4, 5, 6, 7, 8}, time.Now()
 				for _, i := range held {
 					b.Gateway.Set(mailsim.Hold, "@"+CustomerDomain(i))
 				}
@@ -119,6 +119,11 @@ func TestASparedDomainBringsTheOthersNoGoodNews(t *testing.T) {
 					time.Sleep(30 * time.Second)
 					for _, i := range held {
 						b.wantNoText("/public/domains/"+CustomerDomain(i)+"/", "working again")
+					}
+					for _, s := range b.coordinator(measured).Overview().Services {
+						if s.IsFailing() && s.Domain() != CustomerDomain(1) && s.LastArrival.Sub(began) > time.Minute {
+							b.Errorf("%s has been held since %v, but shows an arrival at %v", s.Name, began, s.LastArrival)
+						}
 					}
 				}
 
