@@ -160,9 +160,31 @@ func (s *customerTale) isTooEarly(c *customerTruth, wait time.Duration) bool {
 	return s.needsOwnTurn && c.gateway == "acme" && time.Since(s.findTurn(c, s.began)) < wait
 }
 
-// isUntried reports whether a repaired domain still waits for its turn, because no follow-ups were left for it.
+// isUntried reports whether a repaired domain still waits for its turn, or a region for its turn at that gateway,
+// because no follow-ups were left. Such a region still votes that the group is down.
 func (s *customerTale) isUntried(c *customerTruth) bool {
-	return s.interval() > noticedWithin && time.Since(s.findTurn(c, c.outages[len(c.outages)-1].To)) < time.Minute
+	repaired := c.outages[len(c.outages)-1].To
+	return s.interval() > noticedWithin &&
+		(time.Since(s.findTurn(c, repaired)) < time.Minute || !s.hasEachRegionTried(c.gateway, repaired))
+}
+
+// hasEachRegionTried reports whether each region has sent a plain inbound test message through a gateway, after a time
+// and at least a minute ago.
+func (s *customerTale) hasEachRegionTried(gateway string, after time.Time) bool {
+	isBehind := map[string]bool{}
+	for _, c := range s.monitored() {
+		isBehind[c.domain+"-inbound"] = c.gateway == gateway
+	}
+
+	tried := map[string]bool{}
+	for region, h := range s.Hosts {
+		s.must(h.Parts().Journal.All(after, time.Now().Add(-time.Minute), func(sent probes.Canary) {
+			if isBehind[sent.Service] && !sent.IsContent {
+				tried[region] = true
+			}
+		}))
+	}
+	return len(tried) == len(s.Hosts)
 }
 
 func (s *customerTale) tell(what ...any) { s.Log(time.Now().UTC().Format(time.TimeOnly), what) }
@@ -312,7 +334,7 @@ func (s *customerTale) watch(while time.Duration) {
 			s.checkView(c)
 		}
 		if s.Failed() {
-			s.FailNow()
+			s.Fatal(s.drawVotes())
 		}
 		if !time.Now().Before(end) {
 			return
