@@ -127,8 +127,10 @@ func TestASparedDomainBringsTheOthersNoGoodNews(t *testing.T) {
 					}
 				}
 
+				// The spared domain's arrivals divide the outage into several, so the longest hold-down may apply. It begins when
+				// the held mail has arrived.
 				b.repairCustomers(held)
-				time.Sleep(closedWithin)
+				time.Sleep(closedWithin + time.Minute)
 				b.oneOfEach(b.Pager)
 				b.oneOfEach(b.OtherTeam)
 				b.wantText("/public/domains/c002.test/", "Email is working again.")
