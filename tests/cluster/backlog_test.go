@@ -164,7 +164,8 @@ func TestAFalseAlarmEndsTheBacklog(t *testing.T) {
 	})
 }
 
-// One host is enough for so long a time.
+// One host is enough for so long a time. No other host outvotes it, though, if many messages in a row happen to take
+// the same MX server. That is rare, and fails the test with a further ticket about a change on the path.
 func TestAHoldOfThirtyHours(t *testing.T) {
 	skipIfShort(t)
 	file := withTickets(edited(File, `, "tls://control-2.test", "tls://control-3.test"`, "", "[outside-1, outside-2]", "[outside-1]"))
