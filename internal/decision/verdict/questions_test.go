@@ -54,6 +54,7 @@ var questions = map[string]func(judgement) string{
 		return joinParts(formatTime("works since ", j.Own.Works), sayIf(j.Own.IsSpared, "spared"),
 			sayIf(j.Own.IsUnproven, "unproven"))
 	},
+	"own-arrival":  func(j judgement) string { return formatTime("at ", j.Own.Arrival) },
 	"own-failures": func(j judgement) string { return formatTime("since ", cmp.Or(j.Own.Failures, &Finding{}).First) },
 	"tries":        func(j judgement) string { return formatTime("until ", j.Own.TriedUntil) },
 
