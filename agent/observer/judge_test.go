@@ -136,3 +136,41 @@ func TestAMailboxThatCannotBeReadIsStored(t *testing.T) {
 		})
 	}
 }
+
+// An outbound canary is missing. After some time, the outside mailbox cannot be read for a while.
+func TestWhatAnUnreadableOutsideMailboxExcuses(t *testing.T) {
+	for name, x := range map[string]struct {
+		after, lasts time.Duration
+		restarts     bool // just before the last failed scan
+		want         probes.Excuse
+	}{
+		"one failed read":                     {after: time.Minute},
+		"five seconds":                        {after: time.Minute, lasts: 5 * time.Second},
+		"ten seconds":                         {after: time.Minute, lasts: 10 * time.Second, want: excuse.Outside},
+		"from just before the deadline":       {after: 290 * time.Second, lasts: time.Hour, want: excuse.Outside},
+		"from just after the deadline":        {after: 310 * time.Second, lasts: time.Hour},
+		"before the deadline, with a restart": {after: time.Minute, lasts: time.Minute, restarts: true, want: excuse.Outside},
+		"after the deadline, with a restart":  {after: time.Hour, lasts: time.Minute, restarts: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := newEndsWorld()
+			c := w.absent(outbound, w.send(outbound), x.after)
+
+			for end := w.now.Add(x.lasts); !w.now.After(end); w.now = w.now.Add(5 * time.Second) {
+				if x.restarts && w.now.Equal(end) {
+					saved := w.Save(w.now)
+					w.Observer = New(w.roster, 0, w.order)
+					w.Restore(w.now, saved, "canary@mon.test")
+					w.RecordCanary(w.now, outbound, c, true)
+				}
+				w.RecordFailedScan(w.now, outbound, &probes.Error{Outcome: probes.Failed})
+			}
+			w.RecordScan(w.now, outbound, w.now, time.Time{})
+			w.wait(2 * time.Second)
+
+			if got := w.WithJudgement(c); got.SetAside != x.want || got.HasFailed != (x.want == "") {
+				t.Errorf("the canary has the excuse %q and HasFailed = %t, want the excuse %q", got.SetAside, got.HasFailed, x.want)
+			}
+		})
+	}
+}

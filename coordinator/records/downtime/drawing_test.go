@@ -20,6 +20,7 @@ package downtime
 //	a    It is set aside, and does not arrive.    P  It is held like h, and our port closed after it had failed.
 //	p    Its password is refused.                 o  The region is off.
 //	s    It fails during the setup.               S  It takes 90 seconds during the setup.
+//	O    It is held like h, and set aside because the monitor's outside provider was failing.
 //	u    The mailbox cannot be read.              v  The mailbox cannot be read, and that is set aside.
 //
 // The answer has the state at the end of each step:
@@ -206,6 +207,7 @@ var results = map[rune]Result{
 	'l': {Outcome: probes.Delivered, HasFailed: true},
 	'h': {Outcome: probes.InFlight, HasFailed: true},
 	'P': {Outcome: probes.InFlight, HasFailed: true, SetAside: excuse.Port},
+	'O': {Outcome: probes.InFlight, SetAside: excuse.Outside},
 	'w': {Outcome: probes.InFlight},
 	'm': {Outcome: probes.Lost, Stage: probes.StageTransit, HasFailed: true},
 	'r': {Outcome: probes.Unknown, Stage: probes.StageTransit, HasFailed: true},
@@ -239,7 +241,7 @@ func readMarks(t failer, l Lane, marks string, step time.Duration) (canaries []C
 			t.Fatalf("unknown mark %q in %q", mark, marks)
 		case mark == 'l', mark == 'S':
 			c.Latency = 90 * time.Second
-		case mark == 'h', mark == 'P':
+		case mark == 'h', mark == 'P', mark == 'O':
 			if wait := strings.IndexAny(marks[i:], "^."); wait > 0 {
 				c.Outcome, c.Latency = probes.Delivered, time.Duration(wait)*step
 			}
