@@ -43,6 +43,7 @@ package incident
 //	z  it is silent             m  it only reports that box1 refuses it   o  the outside accounts fail
 //	?  its controls fail        d  one canary has failed                  n  its port 25 is closed
 //	w  it waits for its first turn                                        O  as o, but they work again for another domain
+//	C  its controls pass again, but its newest canary was set aside for them
 //
 // Two lines are about the coordinators:
 //
@@ -96,7 +97,7 @@ func (l line) allowedMarks() string {
 	case !serviceLabel.MatchString(l.subject):
 		return map[string]string{"host": ".zr", "peer": ".123456789"}[l.subject+l.detail]
 	case regionsLabel.MatchString(l.detail):
-		return "=.-xz?prqmdcueonwO"
+		return "=.-xz?prqmdcCueonwO"
 	}
 	return detailMarks[l.detail]
 }

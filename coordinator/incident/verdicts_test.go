@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"mailquorum/internal/decision/excuse"
 	"mailquorum/internal/decision/observation"
 	"mailquorum/internal/decision/verdict"
 	"mailquorum/internal/decision/vote"
@@ -49,6 +50,7 @@ var (
 		'O': {Reason: vote.OutsideFails},
 		'z': {Reason: vote.NoData},
 		'e': {Reason: vote.NoData},
+		'C': {Reason: vote.NoData},
 		'o': {Reason: vote.OutsideFails},
 		'n': {Reason: vote.CannotReceive},
 		'p': {Reason: vote.OwnAccount, Stage: probes.StageAuth},
@@ -91,6 +93,8 @@ func newBallot(s span, route string) verdict.Ballot {
 		b.Faults = []vote.Fault{{Part: vote.PartMailbox, Name: "box1"}}
 	case 'e', 'c':
 		b.Obstacle = &observation.Observation{Error: "proxy error"}
+	case 'C':
+		b.Obstacle = &observation.Observation{Error: "network is unreachable", Excuse: excuse.Network}
 	}
 	return b
 }
