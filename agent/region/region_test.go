@@ -103,3 +103,47 @@ func TestTheMostUrgentFaultsComeFirst(t *testing.T) {
 		t.Errorf("got %v, want %v", got, want)
 	}
 }
+
+type unfinishedJournal struct {
+	emptyJournal
+	canary probes.Canary
+}
+
+func (j unfinishedJournal) EachUnfinished(_ time.Time, f func(probes.Canary)) error {
+	f(j.canary)
+	return nil
+}
+
+func TestMailToAReplacedMailboxIsGivenUp(t *testing.T) {
+	for _, c := range []struct {
+		sentTo, plus, nowTo string
+		isGivenUp           bool
+	}{
+		{"old@example.com", "", "new@example.com", true},
+		{"canary@example.com", "", "canary@example.com", false},
+		{"canary@example.com", "", "Canary@example.com", false},
+		{"canary+x7@example.com", "x7", "canary@example.com", false},
+		{"canary+1f@example.com", "", "canary+{tag}@example.com", false},
+	} {
+		ro := wiretest.NewRoster([]string{"mail"}, "here")
+		canary := probes.Canary{
+			ID: probes.NewID(), Route: ro.Services[0].Routes[0].Name, Sent: at(1), Outcome: probes.InFlight,
+			To: c.sentTo, Plus: c.plus,
+		}
+		g, err := New(at(60), Config{
+			Roster:      ro,
+			Routes:      []Route{{To: c.nowTo}},
+			Mailboxes:   []Mailbox{{Name: "box"}},
+			Retention:   roster.TrackedFor,
+			IsSettingUp: func(int) bool { return false },
+		}, Past{Journal: unfinishedJournal{canary: canary}})
+		if err != nil {
+			t.Fatal(err)
+		}
+
+		isUnknown := func(c probes.Canary) bool { return c.Outcome == probes.Unknown }
+		if got := slices.ContainsFunc(g.TakeChanges().Store, isUnknown); got != c.isGivenUp {
+			t.Errorf("mail to %s is given up = %t when the route goes to %s, want %t", c.sentTo, got, c.nowTo, c.isGivenUp)
+		}
+	}
+}

@@ -8,6 +8,7 @@ import (
 	"mailquorum/coordinator/records/downtime"
 	"mailquorum/internal/api"
 	"mailquorum/internal/roster"
+	"mailquorum/internal/testing/wiretest"
 	"mailquorum/internal/wording"
 )
 
@@ -57,5 +58,30 @@ func TestAStayLastsFromOneMoveToTheNext(t *testing.T) {
 	}
 	if got, want := terms.findStay("in", terms[2].From), (api.Range{From: terms[1].From, To: terms[3].From}); got != want {
 		t.Errorf("stay = %v, want %v", got, want)
+	}
+}
+
+func TestACanaryIsOrphanedWhenItsRouteOrRegionLeaves(t *testing.T) {
+	with := func(days int, route string, regions ...string) Terms {
+		ro := wiretest.NewRoster([]string{"in"}, regions...)
+		ro.Services[0].Routes = []roster.Route{{Name: route}}
+		return new(Pool).Add(Configuration{From: monthStart.AddDate(0, 0, days), Roster: ro})
+	}
+	for name, x := range map[string]struct {
+		changes Log
+		want    bool
+	}{
+		"nothing has changed":          {nil, false},
+		"its region has left":          {Log{with(1, "old", "us")}, true},
+		"another region has left":      {Log{with(1, "old", "eu")}, false},
+		"its route was renamed":        {Log{with(1, "new", "eu", "us")}, true},
+		"its service was removed":      {Log{termsOf(monthStart.AddDate(0, 0, 1))}, true},
+		"its route is back":            {Log{with(1, "new", "eu", "us"), with(2, "old", "eu", "us")}, false},
+		"nobody waited for it by then": {Log{with(8, "new", "eu", "us")}, false},
+	} {
+		c := downtime.Canary{Region: "eu", Route: "old", Sent: monthStart.Add(time.Hour)}
+		if got := append(Log{with(0, "old", "eu", "us")}, x.changes...).IsOrphaned("in", c); got != x.want {
+			t.Errorf("%s: IsOrphaned = %t, want %t", name, got, x.want)
+		}
 	}
 }
