@@ -221,13 +221,26 @@ func judge(owed []api.SLA) wording.SLAStanding {
 			Credit:    worst.Due,
 			Down:      worst.Down,
 			Inferred:  worst.Inferred,
+			Shared:    worst.Shared,
+			Budget:    worst.Budget,
 		})
 	}
 	return standing
 }
 
-// isRunning reports whether an account ends before its month does.
-func isRunning(a api.SLA) bool { return a.To.After(a.From) && a.To.Before(a.From.AddDate(0, 1, 0)) }
+// endsEarly reports whether an account ends before its month does.
+func endsEarly(a api.SLA) bool { return a.To.After(a.From) && a.To.Before(a.From.AddDate(0, 1, 0)) }
+
+// isRunning reports whether an account goes on, because its month is not over.
+func isRunning(a api.SLA) bool { return endsEarly(a) && !a.WasRemoved }
+
+// labelUptime names the uptime of some accounts. While their month lasts, it is only that of the time so far.
+func labelUptime(accounts []api.SLA) string {
+	if slices.ContainsFunc(accounts, isRunning) {
+		return "Uptime so far"
+	}
+	return "Uptime"
+}
 
 func (d domainAccounts) listStandings() (standings wording.SLAStandings) {
 	for _, owed := range groupAccounts(d.listOwed(), byProvider) {
@@ -236,10 +249,10 @@ func (d domainAccounts) listStandings() (standings wording.SLAStandings) {
 	return standings
 }
 
-// findRunningEnd returns up to when the accounts of a month that is not over go, or the zero time.
-func findRunningEnd(all []api.SLA) (end time.Time) {
+// findEarlyEnd returns up to when the accounts go that end before their month, or the zero time.
+func findEarlyEnd(all []api.SLA) (end time.Time) {
 	for _, a := range all {
-		if isRunning(a) && a.To.After(end) {
+		if endsEarly(a) && a.To.After(end) {
 			end = a.To.In(api.LoadZone(a.Zone))
 		}
 	}

@@ -33,6 +33,7 @@ type Bar struct {
 // drawing is a chart in the coordinates of its SVG.
 type drawing struct {
 	Description   string
+	Class         string // wide or narrow, as in paper.css
 	Width, Height int
 	Boxes         []box
 	Labels        []label
@@ -51,17 +52,24 @@ type label struct {
 
 // The layout of a chart.
 const (
-	chartWidth, chartHeight = 720, 146
-	plotLeft, plotRight     = 52, 704
-	plotTop, plotBottom     = 14, 94
-	stripHeight             = 8
-	widestBar               = 44
-	letterWidth             = 7 // at most, on average
+	wideChart, narrowChart = 720, 360
+	chartHeight            = 146
+	plotLeft, rightMargin  = 52, 16
+	plotTop, plotBottom    = 14, 94
+	stripHeight            = 8
+	widestBar              = 44
+	letterWidth            = 7 // at most, on average
 )
 
-// Draw lays the chart out, for the template. It must have a column.
-func (c Chart) Draw() drawing {
-	d := drawing{Description: c.Description, Width: chartWidth, Height: chartHeight}
+// Draw lays the chart out for the template, once for paper and large screens, and once for phones. On those, the wide
+// one would be cut off, or too small to read. The chart must have a column.
+func (c Chart) Draw() []drawing {
+	return []drawing{c.drawAt(wideChart, "wide"), c.drawAt(narrowChart, "narrow")}
+}
+
+func (c Chart) drawAt(chartWidth int, class string) drawing {
+	d := drawing{Description: c.Description, Class: class, Width: chartWidth, Height: chartHeight}
+	plotRight := chartWidth - rightMargin
 	top := c.findScale()
 	for _, share := range []float64{0, 0.5, 1} {
 		y := plotBottom - int(share*(plotBottom-plotTop))
@@ -94,6 +102,9 @@ func (c Chart) Draw() drawing {
 	}
 
 	x := plotLeft
+	if chartWidth == narrowChart {
+		x = 0
+	}
 	for _, s := range c.Legend {
 		d.Boxes = append(d.Boxes, box{s.Class, x, chartHeight - 14, 10, 10})
 		d.Labels = append(d.Labels, label{s.Name, "start", x + 14, chartHeight - 5})

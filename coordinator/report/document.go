@@ -65,9 +65,13 @@ type Table struct {
 	Head  []string
 	Rows  [][]string
 	Paths map[int]string // by row: where its first cell leads, as in Link
-
-	StacksOnPhone bool // on a narrow screen, each cell gets a line of its own
 }
+
+// StacksOnPhone reports whether the table is too wide for a narrow screen, where each cell then gets a line of its own.
+func (t Table) StacksOnPhone() bool { return len(t.Head) > 3 }
+
+// emptyCell is what a table shows for a cell without a text.
+const emptyCell = "-"
 
 func newTableSection(title string, head ...string) Section {
 	return Section{Title: title, Table: Table{Head: head}}
@@ -77,7 +81,7 @@ func newTableSection(title string, head ...string) Section {
 func (s *Section) addRow(cells ...any) {
 	var row []string
 	for _, cell := range cells {
-		row = append(row, cmp.Or(fmt.Sprint(cell), "-"))
+		row = append(row, cmp.Or(fmt.Sprint(cell), emptyCell))
 	}
 	s.Table.Rows = append(s.Table.Rows, row)
 }

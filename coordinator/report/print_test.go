@@ -72,18 +72,17 @@ func TestBrowserPrintsTheSummaryOnOnePage(t *testing.T) {
 }
 
 // Chromium's window cannot be as narrow as a phone, so the report stands in a frame.
-func TestBrowserShowsOnAPhoneWhetherTheSLAWasMet(t *testing.T) {
+func TestBrowserShowsAllOfAnSLAReportOnAPhone(t *testing.T) {
 	const phone = `<iframe width="360" srcdoc="%s" onload="
-		const cells = [...contentDocument.querySelectorAll('th')].filter(th => th.textContent == 'SLA met?')
-			.flatMap(th => [...th.closest('table').tBodies[0].rows].map(row => row.cells[th.cellIndex]));
-		const isVisible = cell => cell.offsetWidth > 0 && cell.getBoundingClientRect().right <= 360;
+		const cells = [...contentDocument.querySelectorAll('td, .chart.narrow text')];
+		const isVisible = cell => cell.getBoundingClientRect().width > 0 && cell.getBoundingClientRect().right <= 360;
 		document.body.textContent = 'visible: ' + (cells.length > 0 && cells.every(isVisible))"></iframe>`
 
 	month := troubledMonth("mail.acustomerwitharatherlongnameandnohyphen.example")
 	for name, all := range map[string][]api.SLA{"one domain": month, "many": append(monthOfCustomers(), month...)} {
 		page := fmt.Sprintf(phone, html.EscapeString(htmlOf(t, NewSLAReport(may, all), "")))
 		if got := runChromium(t, page, "--dump-dom"); !strings.Contains(got, "visible: true") {
-			t.Errorf("%s: some answers are off the screen:\n%s", name, got)
+			t.Errorf("%s: some cells or labels are off the screen:\n%s", name, got)
 		}
 	}
 }

@@ -32,7 +32,7 @@ func NewPublicSLAReport(period api.Period, all []api.SLA, titles map[string]stri
 		return d
 	}
 
-	uptimes := newTableSection("Uptime", "Mail", "Uptime", "Downtime", "Maintenance", "Not monitored")
+	uptimes := newTableSection("Uptime", "Mail", labelUptime(shown), "Downtime", "Maintenance", "Not monitored")
 	uptimes.Notes = []string{wording.UptimeNote}
 	for _, total := range addUpServices(domain.accounts) {
 		uptimes.addRow(total.Service, formatPercent(total), formatMinutes(total.Down),

@@ -23,7 +23,7 @@ func NewSLAReport(period api.Period, all []api.SLA) Document {
 	case !slices.ContainsFunc(all, isMeasured):
 		d.Summary = []Section{{Title: "Overview", Text: []string{"Nothing was measured in that time."}}}
 	case len(domains) > 1:
-		d.Summary = []Section{overviewSection(period, domains)}
+		d.Summary = []Section{overviewSection(period, domains, labelUptime(all))}
 	default:
 		domain := domains[0]
 		d.Title = domain.name + ": " + d.Title
@@ -37,7 +37,7 @@ func NewSLAReport(period api.Period, all []api.SLA) Document {
 
 func describeBasis(all []api.SLA) string {
 	isIncomplete := slices.ContainsFunc(all, func(a api.SLA) bool { return a.Incomplete })
-	return wording.SLABasis(findRunningEnd(all), isIncomplete)
+	return wording.SLABasis(findEarlyEnd(all), isIncomplete)
 }
 
 // OfferPeriods adds the links of an SLA report, and a form that offers the last 24 months, with their quarters and
@@ -68,9 +68,9 @@ func (d *Document) OfferPeriods(chosen api.Period, domain string, now time.Time)
 }
 
 // overviewSection has one row for each domain, the lowest uptime first.
-func overviewSection(period api.Period, domains []domainAccounts) Section {
-	s := newTableSection("Domains", "Domain", "Uptime", "Downtime",
-		"Test messages delivered", "SLA target", "SLA met?", "Credit")
+func overviewSection(period api.Period, domains []domainAccounts, uptimeLabel string) Section {
+	s := newTableSection("Domains", "Domain", uptimeLabel, "Downtime",
+		"Test messages delivered", "SLA target", "SLA met?", "Credit", errorBudgetColumn)
 	s.Notes = []string{
 		wording.UptimeNote + " The share of test messages is without follow-ups.",
 		"Each domain has a report of its own, with a chart and its incidents: mailquorum report sla DOMAIN.",
@@ -93,25 +93,34 @@ func overviewSection(period api.Period, domains []domainAccounts) Section {
 		hasUnclear = hasUnclear || standings.HasUnclear()
 
 		s.addRow(d.name, formatUptime(worst)+wording.Unmeasured(d.unmeasured), formatMinutes(worst.Down),
-			share, standings.Targets(), standings.Met(), standings.Credits())
+			share, standings.Targets(), standings.Met(), standings.Credits(), standings.ErrorBudgets())
 		s.linkRow(WithDomain("sla/"+period.String(), d.name))
 	}
 
 	if hasUnclear {
 		s.Notes = append(s.Notes, wording.UnclearNote)
 	}
-	s.Notes = append(s.Notes, wording.HowToDecide(listUndecided(domains...))...)
 	s.Table = fitStandings(s.Table, hasTarget)
+	if slices.Contains(s.Table.Head, errorBudgetColumn) {
+		s.Notes = append(s.Notes, wording.RunningMonthNote)
+	}
+	s.Notes = append(s.Notes, wording.HowToDecide(listUndecided(domains...))...)
 	return s
 }
 
-// fitStandings takes a table whose last columns begin with the SLA target. Without a target it drops those. With one
-// it is too wide for a phone, on which the answer would be off the screen.
+const errorBudgetColumn = "Error budget"
+
+// fitStandings takes a table whose last columns begin with the SLA target. Without a target it drops those. It drops
+// the error budget at their end if no row has one, as for a month that is over.
 func fitStandings(t Table, hasTarget bool) Table {
 	if !hasTarget {
 		return t.with(t.Head[:slices.Index(t.Head, "SLA target")]...)
 	}
-	t.StacksOnPhone = true
+
+	i := slices.Index(t.Head, errorBudgetColumn)
+	if i >= 0 && !slices.ContainsFunc(t.Rows, func(row []string) bool { return row[i] != emptyCell }) {
+		return t.with(t.Head[:i]...)
+	}
 	return t
 }
 
@@ -125,7 +134,7 @@ func formatMinutes(n int) string {
 // listUsersFigures returns the figures that name no provider.
 func (d domainAccounts) listUsersFigures() []Figure {
 	worst := findWorst(d.accounts)
-	uptime := Figure{Label: "Uptime", Value: formatPercent(worst), Note: "no downtime"}
+	uptime := Figure{Label: labelUptime(d.accounts), Value: formatPercent(worst), Note: "no downtime"}
 	if worst.Down > 0 {
 		uptime.Note = formatMinutes(worst.Down) + " of downtime"
 	}
@@ -151,7 +160,8 @@ func (d domainAccounts) listFigures() []Figure {
 
 // providerSection has a row for each provider, with the downtime that it answers for.
 func (d domainAccounts) providerSection() Section {
-	s := newTableSection("Providers", "Provider", "Uptime", "Downtime", "SLA target", "SLA met?", "Credit")
+	s := newTableSection("Providers", "Provider", labelUptime(d.accounts), "Downtime",
+		"SLA target", "SLA met?", "Credit", errorBudgetColumn)
 	var unclear, unmonitored int
 	for _, owed := range groupAccounts(d.listOwed(), byProvider) {
 		worst := findRange(owed)
@@ -163,7 +173,7 @@ func (d domainAccounts) providerSection() Section {
 			}
 		}
 		s.addRow(standing.Provider, d.formatUptime(worst), formatDowntime(worst),
-			standing.FormatTarget(), standing.Met(), standing.Credit())
+			standing.FormatTarget(), standing.Met(), standing.Credit(), standing.ErrorBudget())
 	}
 
 	isByPerson := func(t trouble) bool { return slices.ContainsFunc(t.runs, wording.IsPersonsDecision) }
@@ -172,7 +182,8 @@ func (d domainAccounts) providerSection() Section {
 		Unmonitored: time.Duration(unmonitored) * time.Minute,
 		HasDecision: slices.ContainsFunc(d.listTroubles(), isByPerson),
 		HasTarget:   d.hasTarget(),
-		IsRunning:   !findRunningEnd(d.accounts).IsZero(),
+		IsRunning:   slices.ContainsFunc(d.accounts, isRunning),
+		WasRemoved:  slices.ContainsFunc(d.accounts, func(a api.SLA) bool { return a.WasRemoved }),
 	})}
 	s.Notes = append(s.Notes, wording.HowToDecide(listUndecided(d))...)
 	s.Table = fitStandings(s.Table, d.hasTarget())
@@ -303,7 +314,8 @@ func (d domainAccounts) listDetails() []Section {
 }
 
 func (d domainAccounts) directionSection(rows []account) Section {
-	s := newTableSection("Uptime by direction", "Mail", "Provider", "Uptime", "SLA target", "SLA met?", "Credit")
+	s := newTableSection("Uptime by direction", "Mail", "Provider", labelUptime(d.accounts),
+		"SLA target", "SLA met?", "Credit")
 	s.Notes = []string{wording.UptimeNote}
 	for _, a := range rows {
 		if a.Provider == "" {
@@ -359,17 +371,21 @@ func mailSection(rows []account) Section {
 // formatMinute keeps the time zone: see localizeRuns.
 func formatMinute(t time.Time) string { return t.Format("2006-01-02 15:04 MST") }
 
-// ruleSections gives the sentences that all rules share once, and then the others of each provider.
+// ruleSections gives the sentences that all rules share once, with those on how providers are charged, and then the
+// others of each provider.
 func ruleSections(rows []account) []Section {
-	isCommon := func(sentence string) bool {
+	common := filter(rows[0].Rule, func(sentence string) bool {
 		return !slices.ContainsFunc(rows, func(a account) bool { return !slices.Contains(a.Rule, sentence) })
+	})
+	if slices.ContainsFunc(rows, func(a account) bool { return a.isCharge }) {
+		common = append(common, sla.ChargeRule...)
 	}
-	sections := []Section{{Title: "How downtime is counted", List: filter(rows[0].Rule, isCommon)}}
+	sections := []Section{{Title: "How downtime is counted", List: common}}
 
 	for _, a := range rows {
 		own := Section{
 			Title: "Terms for " + a.provider,
-			List:  filter(a.Rule, func(sentence string) bool { return !isCommon(sentence) }),
+			List:  filter(a.Rule, func(sentence string) bool { return !slices.Contains(common, sentence) }),
 		}
 		if a.Provider == "" {
 			own.Title = "Terms for the domain's own uptime"

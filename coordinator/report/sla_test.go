@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"mailquorum/coordinator/records/sla"
 	"mailquorum/internal/api"
 	"mailquorum/internal/testing/golden"
 	"mailquorum/internal/wording"
@@ -278,6 +279,52 @@ func TestAClaimSaysHowManyMinutesAreInferred(t *testing.T) {
 					t.Errorf("%s: want %q, and the note %d times:\n%s", name, c.want, claims, text)
 				}
 			}
+		}
+	}
+}
+
+func TestARunningMonthShowsItsErrorBudget(t *testing.T) {
+	for want, change := range map[string]func(*api.SLA){
+		"| Yes, so far | none | 7 of the month's 44 minutes used |":      func(*api.SLA) {},
+		"| Unclear | unclear | 7 to 57 of the month's 44 minutes used |": func(a *api.SLA) { a.Shared, a.Verdict = 50, "undetermined" },
+		"| No | a week | used up: 45 minutes, where the month allows 44 |": func(a *api.SLA) {
+			a.Down, a.Verdict, a.Due = 45, "broken", "a week"
+		},
+		"| 100 % | No | a week | no downtime is allowed |": func(a *api.SLA) {
+			a.Promise, a.Budget, a.Verdict, a.Due = 100, 0, "broken", "a week"
+		},
+	} {
+		a := api.SLA{
+			Service: "uk", Provider: "acme", From: may.Begin, To: at(0, 0, 0), Minutes: 21600, Down: 7,
+			Promise: 99.9, Budget: 44, Verdict: "kept",
+		}
+		change(&a)
+		wantTexts(t, "the report of a running month", markdownOf(NewSLAReport(may, []api.SLA{a})), want, "| Uptime so far |")
+
+		other := a
+		other.Service = "de"
+		budget := want[strings.LastIndex(want[:len(want)-2], "| ")+2:]
+		wantTexts(t, "that of two domains", markdownOf(NewSLAReport(may, []api.SLA{a, other})), "| Acme: "+budget, "| Uptime so far |")
+
+		a.WasRemoved = true
+		text := markdownOf(NewSLAReport(may, []api.SLA{a}))
+		wantNoTexts(t, "that of a removed domain", text, "Uptime so far", "Error budget", "may still change")
+		wantTexts(t, "that of a removed domain", text, "up to 16 May 2026", "removed from the monitor")
+	}
+}
+
+func TestNoTermIsPrintedTwice(t *testing.T) {
+	all := troubledMonth("example.com")
+	for _, a := range all {
+		for i := range a.Charges {
+			a.Charges[i].Rule = append(a.Charges[i].Rule, sla.ChargeRule...)
+		}
+	}
+
+	text := markdownOf(NewSLAReport(may, all))
+	for _, sentence := range sla.ChargeRule {
+		if n := strings.Count(text, sentence); n != 1 {
+			t.Errorf("the report has %q %d times, want once", sentence, n)
 		}
 	}
 }

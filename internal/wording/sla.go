@@ -22,6 +22,9 @@ const (
 		"Announced maintenance is left out. A domain's uptime is that of its worst direction."
 	CreditNote  = "Credits are estimates, and your contract prevails."
 	UnclearNote = `"Unclear" means that the result depends on time that was not monitored, or on downtime for which no provider has been named.`
+
+	RunningMonthNote = "The month is not complete. The result and the credit are for the whole month, " +
+		"if there is no more downtime, so they may still change."
 )
 
 // SamplingNotes say what test messages can and cannot show.
@@ -109,6 +112,8 @@ type SLAMonth struct {
 	IsRunning       bool   // the month is not over
 	Credit          string // that may be due; "": none
 	Down, Inferred  int    // the minutes of downtime, and the part of them that is inferred
+	Shared          int    // the further minutes for which the provider is one of several suspects
+	Budget          int    // the minutes of downtime that the target allows in the whole month
 }
 
 // SLAStanding is how one provider did for one domain.
@@ -144,12 +149,39 @@ func (s SLAStanding) Met() string {
 	case len(missed) > 0 && len(s.Months) > 1:
 		return fmt.Sprintf("No, missed in %d of %d months", len(missed), len(s.Months))
 	case len(missed) > 0:
-		return "No" + onlyIf(missed[0].IsRunning, ", so far")
+		return "No"
 	case s.IsUnclear():
 		return "Unclear"
 	}
-	return "Yes" + onlyIf(s.Months[len(s.Months)-1].IsRunning, ", so far")
+	return "Yes" + onlyIf(s.isRunning(), ", so far")
 }
+
+// ErrorBudget says how much of the downtime that the target allows has been used: "7 of the month's 43 minutes used".
+// It is empty unless the last month with a target is still running.
+func (s SLAStanding) ErrorBudget() string {
+	if !s.isRunning() {
+		return ""
+	}
+
+	m := s.Months[len(s.Months)-1]
+	month, used := "the month", strconv.Itoa(m.Down)
+	if len(s.Months) > 1 {
+		month = m.Month.String()
+	}
+	if m.Shared > 0 {
+		used += fmt.Sprint(" to ", m.Down+m.Shared)
+	}
+
+	switch {
+	case m.Budget == 0:
+		return "no downtime is allowed"
+	case m.Down > m.Budget:
+		return fmt.Sprintf("used up: %s minutes, where %s allows %d", used, month, m.Budget)
+	}
+	return fmt.Sprintf("%s of %s's %s used", used, month, Count(m.Budget, "minute"))
+}
+
+func (s SLAStanding) isRunning() bool { return s.hasTarget() && s.Months[len(s.Months)-1].IsRunning }
 
 // Credit says what may be due. It is empty without a target.
 func (s SLAStanding) Credit() string {
@@ -216,14 +248,19 @@ func (all SLAStandings) Targets() string {
 	return cmp.Or(strings.Join(targets, ", "), "not set")
 }
 
+// ErrorBudgets gives the SLAStanding.ErrorBudget of each provider that has one. It may be empty.
+func (all SLAStandings) ErrorBudgets() string {
+	describe := func(s SLAStanding) string { return s.Provider + ": " + s.ErrorBudget() }
+	return strings.Join(all.describeEach(SLAStanding.isRunning, describe), "; ")
+}
+
 // MetFigure answers "SLA met?" for the domain in a word, and says for which providers. Both are empty without a
 // target.
 func (all SLAStandings) MetFigure() (answer, providers string) {
-	isRunning := func(s SLAStanding) bool { return s.hasTarget() && s.Months[len(s.Months)-1].IsRunning }
-	soFar := onlyIf(slices.ContainsFunc(all, isRunning), " so far")
+	soFar := onlyIf(slices.ContainsFunc(all, SLAStanding.isRunning), " so far")
 
 	if missed := all.describeEach(SLAStanding.isMissed, SLAStanding.name); missed != nil {
-		return "No", "missed by " + And(missed) + soFar
+		return "No", "missed by " + And(missed)
 	}
 	if unclear := all.describeEach(SLAStanding.IsUnclear, SLAStanding.name); unclear != nil {
 		return "Unclear", "for " + And(unclear)
@@ -281,6 +318,7 @@ type ProviderCaveats struct {
 	HasDecision bool          // a person has named a provider
 	HasTarget   bool
 	IsRunning   bool
+	WasRemoved  bool // some of the mail was removed from the monitor before the end of a month
 }
 
 // ProviderNote is the paragraph below a table of providers.
@@ -292,7 +330,8 @@ func ProviderNote(c ProviderCaveats) string {
 			" of downtime it is not decided who was responsible, so each suspect's uptime is a range."),
 		onlyIf(c.Unmonitored > 0, "The SLA target is for the whole month, and "+
 			duration.Format(c.Unmonitored, duration.Short)+" could not be monitored."),
-		onlyIf(c.HasTarget && c.IsRunning, "The month is not complete, so the result and the credit may still change."),
+		onlyIf(c.HasTarget && c.WasRemoved, "The time after mail was removed from the monitor counts as not monitored."),
+		onlyIf(c.HasTarget && c.IsRunning, RunningMonthNote),
 		onlyIf(c.HasTarget, CreditNote),
 	)
 }

@@ -63,15 +63,18 @@ func TestTheSLAChargesTheProviderThatWasNamed(t *testing.T) {
 			want: map[string]string{Inbound: "down", Inbound + gateway: "shared", Inbound + tenant: "shared"},
 		},
 		"the gateway holds mail, and a route leads past it": {
-			file: withBypass + contracts, fault: holdInbound, text: "| 100 % | No, so far | 40 % of the month's fee |",
+			file: withBypass + contracts, fault: holdInbound,
+			// 20 minutes are 0.045 % of January.
+			text: "| 100 % | No | 10 % of the month's fee | no downtime is allowed |",
 			want: map[string]string{Inbound: "down", Inbound + gateway: "down, claim"},
 		},
 		"the tenant is down in the gateway's maintenance": {
 			file: File + edited(contracts, "acme: {", window), fault: func(b *bubble) { b.Tenant.SetDown(true) },
 			want: map[string]string{
-				Inbound: "down", Inbound + gateway: "maintenance", Inbound + tenant: "down, claim",
-				Outbound: "down", Outbound + gateway: "maintenance", Outbound + tenant: "down, claim", Internal: "down, claim",
+				Inbound: "down", Inbound + gateway: "maintenance", Inbound + tenant: "down",
+				Outbound: "down", Outbound + gateway: "maintenance", Outbound + tenant: "down", Internal: "down",
 			},
+			text: " of the month's 44 minutes used |", // 0.1 % of January, so 20 minutes give no claim
 		},
 		"an outside provider is down":       {file: File + contracts, fault: outsideDown},
 		"the only outside provider is down": {file: edited(File, "outside-1, outside-2", "outside-1") + contracts, fault: outsideDown},

@@ -2,6 +2,7 @@ package sla
 
 import (
 	"cmp"
+	"sort"
 	"time"
 )
 
@@ -208,7 +209,7 @@ const (
 	NoPromise    Verdict = "not given"
 )
 
-// EvaluatePromise compares the account with the promise, and describes the credit that may
+// EvaluatePromise compares the account of a whole month with the promise, and describes the credit that may
 // be due.
 func (r Rule) EvaluatePromise(a Account) (v Verdict, due string) {
 	low, high := a.AvailabilityRange()
@@ -230,6 +231,19 @@ func (r Rule) EvaluatePromise(a Account) (v Verdict, due string) {
 		due = cmp.Or(due, "nothing") + ", or up to " + most + " depending on the minutes " + doubtful
 	}
 	return Broken, due
+}
+
+// ErrorBudget returns how many minutes of the account of a whole month may be down without breaking the promise. It
+// returns 0 if there is no promise.
+func (r Rule) ErrorBudget(a Account) int {
+	if r.Promise == 0 {
+		return 0
+	}
+	return sort.Search(a.Minutes-a.Maintenance, func(down int) bool {
+		a.Down = down + 1
+		_, high := a.AvailabilityRange()
+		return high < r.Promise
+	})
 }
 
 // creditDue returns the credit of the lowest tier above the availability.

@@ -372,3 +372,17 @@ func TestWords(t *testing.T) {
 		t.Error(`FindPreset("nobody") finds a rule, want none`)
 	}
 }
+
+func TestTheErrorBudgetIsTheLastMinuteThatKeepsThePromise(t *testing.T) {
+	for _, c := range []struct {
+		promise                   float64
+		days, maintenance, budget int
+	}{
+		{99.9, 30, 0, 43}, {99.9, 31, 0, 44}, {99.9, 30, 1200, 42}, {99, 30, 0, 432}, {100, 30, 0, 0}, {0, 30, 0, 0},
+	} {
+		a := Account{Minutes: c.days * 24 * 60, Maintenance: c.maintenance, Down: 7, Unknown: 100}
+		if got := (Rule{Promise: c.promise}).ErrorBudget(a); got != c.budget {
+			t.Errorf("%+v: the budget is %d minutes", c, got)
+		}
+	}
+}
