@@ -41,8 +41,10 @@ Exits 0 if all mail is working, 1 if not, and 3 if the coordinator does not answ
 
 With --output nagios it exits 2 (CRITICAL) while an alert is open, and 1 (WARNING) while a
 ticket is, even if they have no destination. Trouble that is silenced, or too short so far
-for either, is 0 (OK). Any error is 3 (UNKNOWN). The performance data has each direction's
-newest delivery time, or only the slowest usual one if there are more than 15 directions.`,
+for either, is 0 (OK). Any error is 3 (UNKNOWN), and so is a host that has been unable to
+judge any of the mail for five minutes, as when it is cut off from the others.
+The performance data has each direction's newest delivery time, or only the slowest usual
+one if there are more than 15 directions.`,
 		Args: args(cobra.MaximumNArgs(1)),
 		RunE: func(cmd *cobra.Command, domain []string) error {
 			path := "api/v1/status"

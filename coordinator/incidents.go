@@ -29,7 +29,9 @@ func ApplyTransition(in api.Incident, n incident.Transition) api.Incident {
 	in.HadShare = in.HadShare || n.HadShare
 	in.WasSuperseded = n.WasSuperseded
 	in.Alerts = n.Alerts
-	in.Summary = n.Summary
+	if n.Summary != "" || n.Subject.Kind() != api.SubjectRoute { // only its summary says what was wrong on a route
+		in.Summary = n.Summary
+	}
 	in.Lead = n.Lead
 	in.Services = n.Services
 	in.DomainCount = cmp.Or(n.DomainCount, in.DomainCount)

@@ -60,15 +60,17 @@ func routeProviders(path *roster.Path, route string) (outside, next roster.Provi
 }
 
 // routeSuspects returns the suspects for the routes that fail by themselves: each route's outside provider, and the
-// provider next to it. It leaves out the second if the trouble is at the outside provider's own servers.
+// provider next to it. It leaves out the second if the trouble is at the outside provider's own servers. Mail in junk
+// has passed all providers, and suspects nobody.
 func routeSuspects(w *view, v *verdict.Verdict) (providers []roster.Provider) {
 	for _, sh := range v.ByRoute {
 		for _, route := range sh.Routes {
 			outside, next, ok := routeProviders(w.service(v.Service).Path, route)
-			if ok && sh.Cause.Reason != vote.Junked {
-				providers = append(providers, outside)
+			if !ok || sh.Cause.Reason == vote.Junked {
+				continue
 			}
-			if ok && !sh.IsOutsiders {
+			providers = append(providers, outside)
+			if !sh.IsOutsiders {
 				providers = append(providers, next)
 			}
 		}

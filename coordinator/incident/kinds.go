@@ -94,6 +94,7 @@ var episodeKinds = []*episodeKind{
 		holdDown:  longHoldDown,
 		regions:   routeRegions,
 		text:      routeText,
+		summary:   routeSummary,
 		suspects:  routeSuspects,
 		Traits:    Traits{IsMailTrouble: true},
 	},

@@ -77,6 +77,8 @@ func (r Reader) narrow(in api.Incident) api.Incident {
 	if isShared {
 		sumUpServices(&own)
 		closeAtDeparture(&own)
+	} else if in.Level == api.LevelRoute {
+		own.Summary = in.Summary // its title, which names only this domain
 	}
 	return own
 }

@@ -131,7 +131,7 @@ func (s Service) listWarnings(tickets []Warning) (all []Warning) {
 		add(true, w)
 	}
 
-	add(s.State == Up && len(s.Suspects) > 0, Warning(LevelRoute))
+	add(s.State == Up && (len(s.Suspects) > 0 || s.RouteTrouble != ""), Warning(LevelRoute))
 	add(s.Account != "", Warning(LevelAccount))
 	add(len(s.Declared) > 0, WarningDeclared)
 	return all

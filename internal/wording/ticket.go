@@ -61,6 +61,30 @@ func (f RouteFault) predicate() string {
 	return predicate(f.Condition, false)
 }
 
+// Problem says what is wrong as a clause, in the same words for the ticket, its title and the status page: "inbound
+// mail lands in junk".
+func (f RouteFault) Problem() string {
+	mail := MailFlows{f.MailFlow}.kind()
+	far := " to " + f.Outside.String()
+	if f.Direction == roster.Inbound {
+		far = " from " + f.Outside.String()
+	}
+
+	switch {
+	case f.Cause.Reason == vote.Junked:
+		return mail + " " + f.predicate()
+	case f.Outside.Name == "":
+		return fmt.Sprintf("%s %s on %s", mail, f.predicate(), Count(len(f.Routes), "route"))
+	}
+	return "mail" + far + " " + f.predicate() + onlyIf(f.IsAtOutside && !f.Cause.IsUnauthenticated, " at its own servers")
+}
+
+// RouteTitle is the title of an incident with a RouteTicket while it lasts: "example.com: inbound mail lands in junk".
+func RouteTitle(mail MailFlows, f RouteFault) string { return mail.subject() + ": " + f.Problem() }
+
+// inPastTense turns a RouteTitle into the title of an incident that is over.
+var inPastTense = strings.NewReplacer(" lands in ", " landed in ", " is ", " was ", " cannot be ", " could not be ")
+
 // evidence blames mail that is lost between two companies on neither: in real incidents, the outside provider was
 // mostly innocent.
 func (f RouteFault) evidence() string {
@@ -84,29 +108,20 @@ func (f RouteFault) evidence() string {
 // RouteTicket words trouble on single routes. faults must not be empty, and the summary is about the first.
 func (t Trouble) RouteTicket(faults []RouteFault) Notification {
 	f := faults[0]
-	far := " to " + f.Outside.String()
-	if f.Direction == roster.Inbound {
-		far = " from " + f.Outside.String()
-	}
-
 	title := "Trouble on a route: " + t.Mail.label()
-	problem := fmt.Sprintf("mail%s %s.", far, f.predicate())
 	action := fmt.Sprintf("Look for it in the message trace of %s.", f.Next)
 	contacts := []roster.Provider{f.Next, f.Outside}
 	outlook := "This does not count as an outage of the domain, so no alert is sent for it."
 	switch {
 	case f.Cause.Reason == vote.Junked:
 		title = "Mail lands in junk: " + t.Mail.label()
-		problem = MailFlows{f.MailFlow}.kind() + " lands in junk."
 		action = "Check SPF, DKIM and DMARC with `mailquorum check`."
 	case f.Cause.IsUnauthenticated && f.Outside.Name != "":
 		action = "Check SPF and DKIM before you call anybody."
 	case f.Outside.Name == "":
-		problem = fmt.Sprintf("%s %s on %s.", MailFlows{f.MailFlow}.kind(), f.predicate(), Count(len(f.Routes), "route"))
 		action = "Run `mailquorum check` to see where it fails."
 	case f.IsAtOutside:
 		title = fmt.Sprintf("Trouble at %s: %s", f.Outside, t.Mail.label())
-		problem = fmt.Sprintf("mail%s %s at its own servers.", far, f.predicate())
 		action = "Check its status page, and replace the account if this lasts."
 		contacts = contacts[1:]
 	}
@@ -123,7 +138,7 @@ func (t Trouble) RouteTicket(faults []RouteFault) Notification {
 		t.began()+" "+outlook,
 		fmt.Sprintf("Run `mailquorum check %s` to try the route now.", f.Routes[0]),
 		t.Contacts.supportOf(contacts...))
-	return newNotification(title, t.about(problem), details...).adding(action)
+	return newNotification(title, t.about(f.Problem()+"."), details...).adding(action)
 }
 
 // ContentFault is the failure of the test messages with a link and an attachment, while plain ones arrive.

@@ -64,8 +64,10 @@ var wordsByKind = map[api.SubjectKind]kindWords{
 			return f.mail + f.tense(" has", " had") + " trouble on a route" + f.span +
 				onlyIf(f.suspects != "", " at "+f.suspects)
 		},
-		warning: "Some test messages fail on one route.",
+		warning: "A ticket about one of its routes is still open.",
 		over:    "mail is arriving normally on all routes again.",
+
+		isTitledBySummary: true,
 	},
 	api.SubjectChange: {
 		title: func(f titleFacts) string {

@@ -30,6 +30,9 @@ func Title(in api.Incident) string {
 	if lasts && wordsByKind[in.Subject.Kind()].isTitledBySummary && in.Summary != "" {
 		return in.Summary
 	}
+	if in.Subject.Kind() == api.SubjectRoute && in.Summary != "" { // 0.9.0 has stored none
+		return inPastTense.Replace(in.Summary) + titleSpan(in)
+	}
 
 	services := titleServices(in, lasts)
 	flows := incidentFlows(in, services)
