@@ -4,6 +4,7 @@ import (
 	"strings"
 	"testing"
 
+	"mailquorum/internal/decision/verdict"
 	"mailquorum/internal/decision/vote"
 	"mailquorum/internal/roster"
 	"mailquorum/probes"
@@ -21,6 +22,35 @@ func TestAnAlertSaysOnceWhomToCall(t *testing.T) {
 
 	if strings.Count(text, "Call gateway.test first") != 1 || !strings.Contains(text, "relay.test or tenant.test") {
 		t.Error(text)
+	}
+}
+
+func TestOnlyMissingMailMayBeInTheQuarantine(t *testing.T) {
+	gateway, dns := roster.Provider{Kind: roster.Gateway, Name: "gateway.test"}, roster.Provider{Kind: roster.DNS, Name: "example.com"}
+	for name, c := range map[string]struct {
+		change func(*MailFault)
+		want   int
+	}{
+		"one suspect":         {func(*MailFault) {}, 1},
+		"two suspects":        {func(f *MailFault) { f.Suspects = append(f.Suspects, dns) }, 1},
+		"a share is lost":     {func(f *MailFault) { f.IsBlocked, f.HasLateArrival, f.Condition = false, true, verdict.PartlyFailing }, 1},
+		"refused":             {func(f *MailFault) { f.Cause.Reason = vote.BouncedBack }, 0},
+		"delayed":             {func(f *MailFault) { f.IsBlocked, f.Condition = false, verdict.Delayed }, 0},
+		"stuck after a delay": {func(f *MailFault) { f.HasLateArrival = true }, 0},
+		"the MX is gone":      {func(f *MailFault) { f.CallFirst, f.Suspects = dns, []roster.Provider{dns} }, 0},
+	} {
+		in := MailFault{
+			MailFlow: MailFlow{"example.com", roster.Inbound}, Condition: verdict.Stuck, Cause: vote.Vote{Reason: vote.Overdue},
+			IsBlocked: true, CallFirst: gateway, Suspects: []roster.Provider{gateway},
+		}
+		c.change(&in)
+		out := in
+		out.Direction = roster.Outbound
+
+		text := strings.Join(DeliveryTrouble{}.advice(mailFaults{in, out}), "\n")
+		if got := strings.Count(text, "quarantine"); got != c.want {
+			t.Errorf("%s: the quarantine is named %d times, want %d: %s", name, got, c.want, text)
+		}
 	}
 }
 

@@ -25,6 +25,8 @@ type MailFault struct {
 	Cause     vote.Vote         // the failure that most regions saw last
 	Onset     time.Time         // its first failure; zero if it began together with the incident
 
+	HasLateArrival bool // some of its mail has arrived late since the incident began
+
 	// At most one of the following groups is set. With none, the first regions have seen the mail work again.
 
 	IsUntested bool // too few regions can tell whether the mail still fails
@@ -51,6 +53,14 @@ type MailFault struct {
 	Routes     []string // on which they see it
 	AllRoutes  int      // of the service, without a bypass
 	Inferred   []string // the domains that were not tested, and for which this one stands
+}
+
+// mayBeInQuarantine reports whether a filter may be keeping the test messages without a bounce, which looks just like a
+// stop. A quarantine does not let mail through late.
+func (f MailFault) mayBeInQuarantine() bool {
+	isMissing := f.Cause.Reason == vote.Overdue || f.Cause.Reason == vote.Missing
+	arrivesLate := f.Condition == verdict.Delayed || f.IsBlocked && f.HasLateArrival
+	return isMissing && !arrivesLate && f.CallFirst.Kind != roster.DNS && f.CallFirst.Kind != roster.Monitor
 }
 
 // predicate says what happens to the mail: "is stuck".
