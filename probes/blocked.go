@@ -72,6 +72,11 @@ var blocks = sync.OnceValue(func() []block {
 				"and is blocked for up to 24 hours: set its daily_limit below that",
 			`^\w+ 550[ -]5\.4\.5 .*daily`, `reached a limit for sending mail`),
 
+		newBlock(Policy, "",
+			"Google's own filter has stopped the account's mail as spam: read the help page that the bounce names, "+
+				"and lower the account's daily_limit, or send through a relay",
+			`message rejected\b.*\bgoogle-help-69585\b`),
+
 		// Amazon SES.
 		newBlock(Policy, "",
 			"Amazon SES has not verified the sender in this AWS region, or the account is still in the sandbox, "+

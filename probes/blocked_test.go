@@ -18,6 +18,9 @@ func TestABlockedAccountGetsItsCause(t *testing.T) {
 		"554 5.5.0 Relay Access denied":                "Proofpoint Essentials",
 		"550 5.4.5 Daily user sending limit exceeded.": "Google's daily",
 
+		"550 5.0.0 Message rejected.  See https://support.google.com/mail/answer/69585 for more information.":  "own filter",
+		"550 5.7.1 Message rejected. For more information, go to https://support.google.com/mail/answer/69585": "own filter",
+
 		"554 Message rejected: Email address is not verified. The following identities failed the check":  "sandbox",
 		"454 Throttling failure: Daily message quota exceeded":                                            "200 in the sandbox",
 		"554 Message rejected: Sending paused for this account.":                                          "bounced",
