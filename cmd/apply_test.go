@@ -147,7 +147,7 @@ func repeatCommands(eu *host, n *cluster.Internet) {
 		w.Error("a failed command or a dry run has written a file")
 	}
 
-	eu.want(exitOK, "region add", "Created the signing key", "mailquorum join sa.join")
+	eu.want(exitOK, "region add", "Created the signing key", "mailquorum join sa.join   # on sa", "join us.join   # on us")
 	before = w.snapshot()
 	var added struct {
 		Changed     bool

@@ -122,9 +122,11 @@ func (o *regionAddFlags) writeAdvice(w io.Writer, h setup.LocalHost, written []i
 		}
 	}
 
-	fmt.Fprintf(w,
-		"\nCopy each file to its host, and run this there:\n\n  mailquorum join %s\n\nThen run this here:\n\n  %s\n",
-		filepath.Base(written[0].File), h.Command("apply"))
+	fmt.Fprint(w, "\nCopy each file to its host, and run its command there:\n\n")
+	for _, e := range written {
+		fmt.Fprintf(w, "  mailquorum join %s   # on %s\n", filepath.Base(e.File), e.Region)
+	}
+	fmt.Fprintf(w, "\nThen run this here:\n\n  %s\n", h.Command("apply"))
 }
 
 func newRegionList() *cobra.Command {
