@@ -229,8 +229,10 @@ func drawDays(services [][]api.Day, isPublic bool) (c daysChart) {
 			when += days[x+b.Width-1].Start.Format(" to 2 Jan")
 		}
 		b.Text = when + ": " + b.Text
-		if d.Down > 0 {
-			b.Text += " of " + duration.Format(d.Down, duration.Short)
+		if down := duration.Format(d.Down, duration.Short); d.Down > 0 && d.State == api.Down {
+			b.Text += " of " + down
+		} else if d.Down > 0 { // a failing share counts as downtime
+			b.Text += ", with " + down + " of downtime"
 		}
 		if !isPublic && !isQuiet {
 			b.Incident = d.Incident

@@ -184,20 +184,42 @@ func (d *laneDrawer) draw(t api.DirectionTraffic, regions []string, alerts []tim
 			e := findJoinedGap(d.joinedGaps, g)
 			b := d.drawGap(g, e, now)
 			l.Bands = append(l.Bands, b)
-			d.addLabel(&c, e.From, b.X+b.Width/2, e.label())
+			if at, hasRoom := placeGapLabel(b, e.label(), across); hasRoom {
+				d.addLabel(&c, e.From, at, e.label())
+			}
 		}
 		c.Lanes = append(c.Lanes, l)
 	}
 	return c
 }
 
+// labelReach returns half the width of a label with its margins, in percent of a lane on a laptop. Phones show no
+// labels.
+func labelReach(text string) float64 { return 0.55 * float64(len(text)+2) }
+
+// fitLabel returns the nearest position for the middle of a label at which all of it is visible.
+func fitLabel(at float64, text string) float64 {
+	return math.Round(min(max(at, labelReach(text)), 105-labelReach(text))*10) / 10
+}
+
+// placeGapLabel returns the position of a gap's label. Over an outage, the monitor's own trouble would seem to explain
+// that, so its label moves to either side as far as it still covers its gap. It returns false if that does not help.
+func placeGapLabel(gap band, text string, spans []band) (at float64, ok bool) {
+	middle, reach := gap.X+gap.Width/2, labelReach(text)
+	for _, at := range []float64{middle, gap.X + gap.Width - reach, gap.X + reach} {
+		at = fitLabel(at, text)
+		isBelow := func(s band) bool { return s.Class == "down" && s.X < at+reach && at-reach < s.X+s.Width }
+		if gap.Class != "own" || !slices.ContainsFunc(spans, isBelow) {
+			return at, true
+		}
+	}
+	return 0, false
+}
+
 // addLabel names what began at some time, unless an earlier direction does, or there is no room at its position.
 func (d *laneDrawer) addLabel(c *lanesChart, began time.Time, at float64, text string) {
-	const halfLetter = 0.55 // in percent of a lane on a laptop; phones show no labels
-	reach := func(text string) float64 { return halfLetter * float64(len(text)+2) }
-	at = math.Round(min(max(at, reach(text)), 105-reach(text))*10) / 10
-
-	collides := func(other tick) bool { return math.Abs(other.At-at) < reach(other.Label)+reach(text) }
+	at = fitLabel(at, text)
+	collides := func(other tick) bool { return math.Abs(other.At-at) < labelReach(other.Label)+labelReach(text) }
 	if !d.labelled[began] && !slices.ContainsFunc(c.Labels, collides) {
 		d.labelled[began] = true
 		c.Labels = append(c.Labels, tick{at, text})

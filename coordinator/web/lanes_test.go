@@ -297,3 +297,21 @@ func TestAPastViewLeadsToItsNeighbours(t *testing.T) {
 	wantEqual(t, "its range", formatRange(between(0, 90), v.Now), "Sun 22 Nov, 08:00 to 09:30 UTC")
 	wantEqual(t, "next year", formatRange(between(0, 90), v.Now.AddDate(1, 0, 0)), "Sun 22 Nov 2026, 08:00 to 09:30 UTC")
 }
+
+// The label reaches 20.35 % of a lane to either side of its middle.
+func TestTheLabelOfOurOwnTroubleStandsOverNoOutage(t *testing.T) {
+	gaps := []api.Gap{{Range: between(50, 52), Excuse: excuse.Network}}
+	for want, outages := range map[string][]api.Range{
+		"[{51 the monitor's own network: no alert}]":   {between(80, 90)},
+		"[{31.7 the monitor's own network: no alert}]": {between(55, 90)},
+		"[{70.4 the monitor's own network: no alert}]": {between(10, 45)},
+		"[]": {between(10, 45), between(55, 90)},
+	} {
+		in := api.DirectionTraffic{Lanes: map[string]api.Lane{"eu": {Gaps: gaps}}}
+		for _, r := range outages {
+			in.Spans = append(in.Spans, api.IncidentSpan{Span: api.Span{From: r.From, To: r.To, State: api.Down}})
+		}
+		c := newPercentDrawer(map[string]api.DirectionTraffic{"in": in}).draw(in, nil, nil, atMinute(120))
+		wantPrinted(t, "labels", c.Labels, want)
+	}
+}

@@ -176,6 +176,13 @@ func TestDaysOfADomainAreItsWorst(t *testing.T) {
 	wantEqual(t, "uptime in percent", c.Uptime, "75 %")
 }
 
+func TestADegradedDaySaysItsDowntimeInWholeWords(t *testing.T) {
+	day := api.Day{Start: time.Date(2026, 5, 3, 0, 0, 0, 0, time.UTC), State: api.Degraded, Down: 22 * time.Minute}
+	wantEqual(t, "its bar", drawDays([][]api.Day{{day}}, false).Bars[0].Text, "3 May: degraded, with 22 min of downtime")
+	day.State = api.Down
+	wantEqual(t, "that of an outage", drawDays([][]api.Day{{day}}, false).Bars[0].Text, "3 May: outage of 22 min")
+}
+
 func TestIncidentShowsWhoIsResponsible(t *testing.T) {
 	f := domainOutage(1)
 	in := &f.status.Incidents[0]
