@@ -14,7 +14,7 @@ import (
 
 // changeTexts returns a sentence for each change that a quorum has seen on the paths of these services' domains, such
 // as a new MX record.
-func changeTexts(w *view, services []string) (texts []string) {
+func changeTexts(w *situation, services []string) (texts []string) {
 	for _, service := range w.siblingsOf(services) {
 		for _, c := range w.verdict(service).Changes() {
 			texts = append(texts, describeChange(w, service, c))
@@ -23,7 +23,7 @@ func changeTexts(w *view, services []string) (texts []string) {
 	return texts
 }
 
-func describeChange(w *view, service string, c vote.Change) string {
+func describeChange(w *situation, service string, c vote.Change) string {
 	path := cmp.Or(w.service(service).Path, &roster.Path{})
 	leadsToMailbox := func(records string) bool {
 		return slices.ContainsFunc(strings.Fields(records), func(word string) bool {
@@ -62,7 +62,7 @@ func routeProviders(path *roster.Path, route string) (outside, next roster.Provi
 // routeSuspects returns the suspects for the routes that fail by themselves: each route's outside provider, and the
 // provider next to it. It leaves out the second if the trouble is at the outside provider's own servers. Mail in junk
 // has passed all providers, and suspects nobody.
-func routeSuspects(w *view, v *verdict.Verdict) (providers []roster.Provider) {
+func routeSuspects(w *situation, v *verdict.Verdict) (providers []roster.Provider) {
 	for _, sh := range v.ByRoute {
 		for _, route := range sh.Routes {
 			outside, next, ok := routeProviders(w.service(v.Service).Path, route)
@@ -84,7 +84,7 @@ const recentChange = time.Hour
 
 // recentChanges returns a sentence for each change of the path that is worth a ticket: those of the last hour, and an
 // MX server that gets no mail any more.
-func recentChanges(w *view, v *verdict.Verdict) (texts []string) {
+func recentChanges(w *situation, v *verdict.Verdict) (texts []string) {
 	for _, c := range v.Changes() {
 		if w.now.Sub(c.At) < w.timing.Scale(recentChange) || c.Kind == vote.IdleExchanger {
 			texts = append(texts, describeChange(w, v.Service, c))

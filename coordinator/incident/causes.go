@@ -117,7 +117,7 @@ func (m *Machine) lastBlindSpot(service string) (last BlindSpot) {
 }
 
 // findBlindCause returns the cause that a verdict shows, or the zero value.
-func (w *view) findBlindCause(v *verdict.Verdict) wording.BlindCause {
+func (w *situation) findBlindCause(v *verdict.Verdict) wording.BlindCause {
 	u := w.untestable([]*verdict.Verdict{v})
 	isWorking := func(b *verdict.Ballot) bool { return b.Fresh && b.Vote.Opinion != vote.Abstain }
 	failsOutside := func(b *verdict.Ballot) bool { return b.Vote.Reason == vote.OutsideFails }
@@ -157,7 +157,7 @@ func nameCrossed(path *roster.Path, kind roster.ProviderKind) string {
 
 // dependsOn reports whether a cause keeps the monitor from testing a service. It goes by the configuration, because
 // domains take turns, and many have not been tried yet when the alert is sent.
-func (w *view) dependsOn(s roster.Service, cause wording.BlindCause) bool {
+func (w *situation) dependsOn(s roster.Service, cause wording.BlindCause) bool {
 	switch outside := nameCrossed(s.Path, roster.Outside); {
 	case cause.Account != "":
 		return !slices.ContainsFunc(s.Routes, func(r roster.Route) bool {
@@ -173,7 +173,7 @@ func (w *view) dependsOn(s roster.Service, cause wording.BlindCause) bool {
 }
 
 // countDependents counts the domains that depend on what has failed, besides those that an alert is about.
-func (w *view) countDependents(cause wording.BlindCause, hit []*verdict.Verdict) int {
+func (w *situation) countDependents(cause wording.BlindCause, hit []*verdict.Verdict) int {
 	domains := map[string]bool{}
 	for _, s := range w.roster.Services {
 		if w.dependsOn(s, cause) {

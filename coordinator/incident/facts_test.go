@@ -63,7 +63,7 @@ func TestOnlyANewMXAtTheMailboxProviderBypassesTheGateway(t *testing.T) {
 		{"10 mx.gate.test", "10 mx2.gate.test", false},
 		{"10 mx.box.test", "10 mx2.box.test", false},
 	} {
-		text := describeChange(m.view, nameService("in"), vote.Change{Kind: vote.ChangedMX, Old: c.before, New: c.after})
+		text := describeChange(m.situation, nameService("in"), vote.Change{Kind: vote.ChangedMX, Old: c.before, New: c.after})
 		if got := strings.Contains(text, "bypasses"); got != c.want {
 			t.Errorf("%q speaks of a bypass: %t, want %t", text, got, c.want)
 		}

@@ -15,14 +15,14 @@ import (
 type episodeKind struct {
 	// These five are required.
 	name      api.SubjectKind
-	condition func(*Machine, *verdict.Verdict) condition                // whether one service has the trouble
-	holdDown  func(roster.Timing) time.Duration                         // how long all must be well before it closes
-	regions   func(*verdict.Verdict) []string                           // the regions that see a service's trouble
-	text      func(*view, wording.Trouble, survey) wording.Notification // its ticket or alert
+	condition func(*Machine, *verdict.Verdict) condition                     // whether one service has the trouble
+	holdDown  func(roster.Timing) time.Duration                              // how long all must be well before it closes
+	regions   func(*verdict.Verdict) []string                                // the regions that see a service's trouble
+	text      func(*situation, wording.Trouble, survey) wording.Notification // its ticket or alert
 
-	summary  func(*view, survey) string                      // the headline while it is open; default: its title
-	suspects func(*view, *verdict.Verdict) []roster.Provider // default: none
-	votes    func(*verdict.Verdict, time.Time) vote.Table    // default: the regions' votes on the mail
+	summary  func(*situation, survey) string                      // the headline while it is open; default: its title
+	suspects func(*situation, *verdict.Verdict) []roster.Provider // default: none
+	votes    func(*verdict.Verdict, time.Time) vote.Table         // default: the regions' votes on the mail
 
 	notesLine      func(notes []string) string // the timeline's line for new details; default: the ticket's text
 	opensWithNotes bool                        // notesLine also gives the timeline's first line
@@ -84,7 +84,7 @@ var episodeKinds = []*episodeKind{
 		regions:   accountRegions,
 		text:      accountText,
 		summary:   accountSummary,
-		suspects:  (*view).accountSuspects,
+		suspects:  (*situation).accountSuspects,
 		votes:     (*verdict.Verdict).AccountTable,
 		Traits:    Traits{HasTally: true},
 	},

@@ -66,7 +66,7 @@ func TestARowIsEnoughForATicketWithItsOwnText(t *testing.T) {
 		},
 		holdDown: shortHoldDown,
 		regions:  (*verdict.Verdict).DownRegions,
-		text: func(*view, wording.Trouble, survey) wording.Notification {
+		text: func(*situation, wording.Trouble, survey) wording.Notification {
 			return wording.Notification{Summary: "This is an example."}
 		},
 	})

@@ -49,7 +49,7 @@ func (m *Machine) mailboxCondition(v *verdict.Verdict) (c condition) {
 }
 
 // hasRefusedMailbox reports whether some region is refused access to the test mailbox with that address.
-func (w *view) hasRefusedMailbox(v *verdict.Verdict, address string) bool {
+func (w *situation) hasRefusedMailbox(v *verdict.Verdict, address string) bool {
 	return slices.ContainsFunc(v.Ballots, func(b verdict.Ballot) bool {
 		return b.Fresh && slices.ContainsFunc(b.Faults, func(f vote.Fault) bool {
 			return f.Part == vote.PartMailbox && w.Contacts.Account(f.Name, b.Region.Name).Address == address
