@@ -38,9 +38,9 @@ type blindAlert struct {
 	isTried  bool      // some coordinator has begun to send it there
 }
 
-// gatherTurns is how long an alert waits if other providers may have one too. Their incidents can open within
+// gatherSlots is how long an alert waits if other providers may have one too. Their incidents can open within
 // moments of each other, and all coordinators must choose among the same.
-const gatherTurns = 2
+const gatherSlots = 2
 
 // hold says why an alert is held back from a destination.
 type hold int
@@ -69,7 +69,7 @@ func selectHeldBack(now time.Time, alerts []blindAlert, t roster.Timing) map[api
 
 		untold, _ := a.findNews(now, told, t.Blind)
 		news, due := a.findNews(now, planned, t.Blind)
-		isGathering := len(alerts) > 1 && !a.isTried && now.Sub(due) < gatherTurns*t.Rank
+		isGathering := len(alerts) > 1 && !a.isTried && now.Sub(due) < gatherSlots*t.Rank
 		switch {
 		case untold == nil && slices.ContainsFunc(a.causes, Cause.needsAlert):
 			held[a.id] = heard

@@ -2,11 +2,11 @@
 // coordinator puts the same notification into its outbox and takes it through four stages.
 //
 //	settle      after a start, listen to the other coordinators first
-//	wait turn   the coordinators take turns, ranked by a hash of the alert's key
+//	wait slot   the coordinators have time slots, ranked by a hash of the alert's key
 //	needed?     skip it if it is no longer true, or if two others have sent it
 //	send        gossip an intent, send, then save and gossip the receipt
 //
-// A failed attempt returns to the second stage, which is in turn.go. The outbox is on disk, so a restart resumes.
+// A failed attempt returns to the second stage, which is in slot.go. The outbox is on disk, so a restart resumes.
 //
 // # Opening and resolving an alert
 //

@@ -282,7 +282,7 @@ func TestLateTriggerIsSwept(t *testing.T) {
 	})
 }
 
-// The first in rank cannot reach PagerDuty. The next one sends the alert at its turn.
+// The first in rank cannot reach PagerDuty. The next one sends the alert in its slot.
 func TestOneCoordinatorCannotReachPagerDuty(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		w.ranked(alertID(1))[0].noPD = true
@@ -294,7 +294,7 @@ func TestOneCoordinatorCannotReachPagerDuty(t *testing.T) {
 	})
 }
 
-// PagerDuty takes longer than a turn to answer the first in rank. That causes no further trigger.
+// PagerDuty takes longer than a slot to answer the first in rank. That causes no further trigger.
 func TestSlowAnswerIsNotDisturbed(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		w.ranked(alertID(1))[0].slow = rank * 5 / 4

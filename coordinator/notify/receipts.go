@@ -90,7 +90,7 @@ func decodeReceipt(e wire.Envelope, cluster string) (store.Receipt, error) {
 	case e.Kind != wire.KindReceipt,
 		r.Alert.Cluster != cluster || len(r.Alert.Key()) > 255,
 		r.Action != store.Trigger && r.Action != store.Resolve,
-		len(r.Revision) > MaxRevision || r.Round >= len(resolveTurns),
+		len(r.Revision) > MaxRevision || r.Round >= len(resolveSlots),
 		utf8.RuneCountInString(r.FirstSummary) > maxFirstSummary,
 		!roster.ValidName(r.Destination),
 		r.State < store.Intent || r.State > store.Sent || r.Attempt == 0,

@@ -74,7 +74,7 @@ func (p *Pipeline) SelectAlerted(destination string, services []string) []string
 }
 
 // DueReminder returns when a reminder became due that this coordinator should send now, given the time between two
-// reminders. It returns false if there is none. Call it at the start of each period of MinuteTurns, by the clock.
+// reminders. It returns false if there is none. Call it at the start of each period of MinuteSlots, by the clock.
 func (p *Pipeline) DueReminder(now time.Time, a AlertedRoom, repeat time.Duration) (due time.Time, ok bool) {
 	if !p.isMyMinute(now) || now.Sub(a.Since) < repeat {
 		return time.Time{}, false
@@ -100,9 +100,9 @@ func (p *Pipeline) IsAcknowledgementDue(now time.Time, a AlertedRoom) bool {
 func (p *Pipeline) isMyMinute(now time.Time) bool {
 	// After a start, the others' receipts come after two lookups, which may both be slow.
 	isSettled := now.Sub(p.started) >= 2*p.timing.Settle || len(p.coordinators) == 1
-	minute := MinuteTurns * p.timing.Rank
-	turn := now.Add(minute/2).UnixNano() / int64(minute)
-	return isSettled && p.coordinators[turn%int64(len(p.coordinators))] == p.cfg.Self
+	minute := MinuteSlots * p.timing.Rank
+	slot := now.Add(minute/2).UnixNano() / int64(minute)
+	return isSettled && p.coordinators[slot%int64(len(p.coordinators))] == p.cfg.Self
 }
 
 // Remind sends a reminder, and blocks for up to AttemptLasts.

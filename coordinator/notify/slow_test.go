@@ -74,7 +74,7 @@ func (n *node) ownReceipt(to notify.Destination) store.Receipt {
 	return store.Receipt{}
 }
 
-// With a lag of four seconds, turns that count from each coordinator's own decision would coincide.
+// With a lag of four seconds, slots that count from each coordinator's own decision would coincide.
 func TestASlowDestinationGetsATicketOnce(t *testing.T) {
 	for _, answer := range []time.Duration{0, 7 * time.Second, 30 * time.Second} {
 		for _, lag := range []time.Duration{0, time.Second, rank} {
@@ -121,7 +121,7 @@ func TestADestinationThatNeverAnswersGetsNoFlood(t *testing.T) {
 			withDesk(t, desk, func(t *testing.T, w *world) {
 				w.revise("first", c.severity, notify.Send)
 				sleep(2 * rank)
-				want(t, "alerts at the other destination after two turns", w.openAlerts(), 1)
+				want(t, "alerts at the other destination after two slots", w.openAlerts(), 1)
 				for i := range 5 {
 					sleep(10 * time.Minute)
 					c.meanwhile(w, i)

@@ -39,23 +39,23 @@ func TestRanksAreAPermutationAndSpread(t *testing.T) {
 	}
 }
 
-// Turns of different coordinators never overlap. Each coordinator gets one per cycle.
-func TestTurnsDoNotOverlap(t *testing.T) {
+// Slots of different coordinators never overlap. Each coordinator gets one per cycle.
+func TestSlotsDoNotOverlap(t *testing.T) {
 	base := time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 	rapid.Check(t, func(t *rapid.T) {
 		of := rapid.IntRange(1, 7).Draw(t, "of")
-		turn := time.Duration(rapid.IntRange(20, 60_000).Draw(t, "turn")) * time.Millisecond
+		slot := time.Duration(rapid.IntRange(20, 60_000).Draw(t, "slot")) * time.Millisecond
 		at := base.Add(time.Duration(rapid.IntRange(-1000, 10_000_000).Draw(t, "at")) * time.Millisecond)
 		mine := 0
 		for rank := range of {
-			next := nextTurn(base, at, rank, of, turn)
+			next := nextSlot(base, at, rank, of, slot)
 			earliest := instant.Max(at, base)
-			if latest := earliest.Add(turn * time.Duration(of)); next.Before(earliest) || next.After(latest) {
-				t.Fatalf("next turn of rank %d at %v = %v, want %v to %v",
+			if latest := earliest.Add(slot * time.Duration(of)); next.Before(earliest) || next.After(latest) {
+				t.Fatalf("next slot of rank %d at %v = %v, want %v to %v",
 					rank, at.Sub(base), next.Sub(base), earliest.Sub(base), latest.Sub(base))
 			}
-			if again := nextTurn(base, next, rank, of, turn); !again.Equal(next) {
-				t.Fatalf("next turn of rank %d during its turn at %v = %v, want the same time",
+			if again := nextSlot(base, next, rank, of, slot); !again.Equal(next) {
+				t.Fatalf("next slot of rank %d during its slot at %v = %v, want the same time",
 					rank, next.Sub(base), again.Sub(base))
 			}
 			if next.Equal(at) {
@@ -63,7 +63,7 @@ func TestTurnsDoNotOverlap(t *testing.T) {
 			}
 		}
 		if mine > 1 {
-			t.Fatalf("%d coordinators have their turn at %v, want at most 1", mine, at.Sub(base))
+			t.Fatalf("%d coordinators have their slot at %v, want at most 1", mine, at.Sub(base))
 		}
 	})
 }

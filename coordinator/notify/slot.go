@@ -22,29 +22,29 @@ func isUrgent(routes []Route, to Destination, e Event) bool {
 	return !isInbox(to) && limitSeverity(routes, to, e).Peak().Severity.IsAbove(Warning)
 }
 
-// isMyTurn is the second stage.
-func (p *Pipeline) isMyTurn(now time.Time, d *delivery) bool {
+// isMySlot is the second stage.
+func (p *Pipeline) isMySlot(now time.Time, d *delivery) bool {
 	if p.sending[d.alert()] {
 		return false // the result wakes the pipeline
 	}
 
-	isTurn := p.isPatientTurn
+	isSlot := p.isPatientSlot
 	if d.isUrgent {
-		isTurn = p.isUrgentTurn
+		isSlot = p.isUrgentSlot
 	}
-	if !isTurn(now, d) {
+	if !isSlot(now, d) {
 		return false
 	}
 	d.yieldUntil = time.Time{}
 	return true
 }
 
-// isUrgentTurn waits for this coordinator's turn, and then for an attempt that another one has announced. It yields
-// only once per turn, so that a stream of intents cannot block it.
-func (p *Pipeline) isUrgentTurn(now time.Time, d *delivery) bool {
+// isUrgentSlot waits for this coordinator's slot, and then for an attempt that another one has announced. It yields
+// only once per slot, so that a stream of intents cannot block it.
+func (p *Pipeline) isUrgentSlot(now time.Time, d *delivery) bool {
 	expiry := p.ledger.intentExpiry(now, d.alert())
 	if d.yieldUntil.IsZero() {
-		if !p.isDue(now, p.nextOwnTurn(d, d.start, now)) {
+		if !p.isDue(now, p.nextOwnSlot(d, d.start, now)) {
 			return false
 		}
 		d.yieldUntil = expiry
@@ -52,10 +52,10 @@ func (p *Pipeline) isUrgentTurn(now time.Time, d *delivery) bool {
 	return p.isDue(now, instant.Min(d.yieldUntil, expiry))
 }
 
-// isPatientTurn waits for the others' attempts, then for the pause after a copy that may have arrived, and then for
-// this coordinator's turn. The turns follow the clock, so they do not overlap if the coordinators have decided at
+// isPatientSlot waits for the others' attempts, then for the pause after a copy that may have arrived, and then for
+// this coordinator's slot. The slots follow the clock, so they do not overlap if the coordinators have decided at
 // different moments.
-func (p *Pipeline) isPatientTurn(now time.Time, d *delivery) bool {
+func (p *Pipeline) isPatientSlot(now time.Time, d *delivery) bool {
 	cycle := p.timing.Rank * time.Duration(len(p.coordinators))
 	pauseEnd, hasOwnCopy := p.ledger.findPause(now, d, cycle)
 	free := instant.Max(pauseEnd, p.ledger.intentExpiry(now, d.alert()))
@@ -64,20 +64,20 @@ func (p *Pipeline) isPatientTurn(now time.Time, d *delivery) bool {
 	if d.yieldUntil.IsZero() && free.After(now) {
 		each := AttemptLasts(p.timing.Rank) + cycle
 		if hasOwnCopy {
-			each += repeatTurns * p.timing.Rank
+			each += repeatSlots * p.timing.Rank
 		}
 		d.yieldUntil = now.Add(each * time.Duration(len(p.coordinators)))
 	}
 
 	from := instant.Max(now, instant.Min(free, d.yieldUntil))
-	return p.isDue(now, p.nextOwnTurn(d, now.Truncate(cycle), from))
+	return p.isDue(now, p.nextOwnSlot(d, now.Truncate(cycle), from))
 }
 
-// nextOwnTurn returns when this coordinator may begin an attempt, from t on and after its own backoff. A cycle of turns
+// nextOwnSlot returns when this coordinator may begin an attempt, from t on and after its own backoff. A cycle of slots
 // begins at start.
-func (p *Pipeline) nextOwnTurn(d *delivery, start, t time.Time) time.Time {
+func (p *Pipeline) nextOwnSlot(d *delivery, start, t time.Time) time.Time {
 	rank := CoordinatorRank(d.job.Alert.Key(), p.cfg.Self, p.coordinators)
-	return nextTurn(start, instant.Max(t, d.retryAt), rank, len(p.coordinators), p.timing.Rank)
+	return nextSlot(start, instant.Max(t, d.retryAt), rank, len(p.coordinators), p.timing.Rank)
 }
 
 // CoordinatorRank returns the position of self when the coordinators are sorted by
@@ -92,19 +92,19 @@ func CoordinatorRank(key, self string, coordinators []string) int {
 	return slices.Index(slices.SortedFunc(slices.Values(coordinators), byHash), self)
 }
 
-// nextTurn returns the first moment from t on at which a rank may begin an attempt. From
-// start on, the ranks take turns in a cycle. An attempt begins only in the first three
-// quarters of a turn, so that its intent reaches the next coordinator in time.
-func nextTurn(start, t time.Time, rank, ranks int, turn time.Duration) time.Time {
+// nextSlot returns the first moment from t on at which a rank may begin an attempt. From
+// start on, the ranks have their slots in a cycle. An attempt begins only in the first three
+// quarters of a slot, so that its intent reaches the next coordinator in time.
+func nextSlot(start, t time.Time, rank, ranks int, slot time.Duration) time.Time {
 	t = instant.Max(t, start)
-	cycle := turn * time.Duration(ranks)
+	cycle := slot * time.Duration(ranks)
 	elapsed := t.Sub(start) % cycle
-	mine := turn * time.Duration(rank)
+	mine := slot * time.Duration(rank)
 
 	switch {
 	case elapsed < mine:
 		return t.Add(mine - elapsed)
-	case elapsed < mine+turn*3/4:
+	case elapsed < mine+slot*3/4:
 		return t
 	}
 	return t.Add(cycle + mine - elapsed)
@@ -112,7 +112,7 @@ func nextTurn(start, t time.Time, rank, ranks int, turn time.Duration) time.Time
 
 // intentLasts returns for how long an intent holds the other coordinators back, given roster.Timing.Rank. So that is
 // what it costs if its sender dies. The sender renews it during an attempt that is not urgent.
-func intentLasts(turn time.Duration) time.Duration { return turn * 3 / 2 }
+func intentLasts(slot time.Duration) time.Duration { return slot * 3 / 2 }
 
 // intentExpiry returns until when other coordinators' intents hold this one back.
 func (l ledger) intentExpiry(now time.Time, a AlertAt) (until time.Time) {
@@ -173,7 +173,7 @@ func (l ledger) findPause(now time.Time, d *delivery, cycle time.Duration) (end 
 		return time.Time{}, false
 	}
 
-	end = last.Add(min(intentLasts(l.timing.Rank)<<min(copies-1, maxDoublings), repeatTurns*l.timing.Rank))
+	end = last.Add(min(intentLasts(l.timing.Rank)<<min(copies-1, maxDoublings), repeatSlots*l.timing.Rank))
 	own, hasOwnCopy := tried[l.self]
 	for _, n := range l.roster.Coordinators() {
 		if tried[n.Name].Before(own) {
