@@ -1,11 +1,13 @@
 package notify
 
 import (
+	"context"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 
+	"mailquorum/coordinator/records/store"
 	"mailquorum/internal/api"
 	"mailquorum/internal/roster"
 	"mailquorum/internal/wording"
@@ -80,6 +82,38 @@ func TestWhichAlertsAreHeldBack(t *testing.T) {
 		slices.Sort(held)
 		if got := strings.Join(held, ""); got != tt.held {
 			t.Errorf("%s: %q are held back, want %q", tt.name, got, tt.held)
+		}
+	}
+}
+
+// named is a destination that is never used.
+type named string
+
+func (n named) Name() string                    { return string(n) }
+func (named) Send(context.Context, Event) error { return nil }
+
+// If an alert wrongly counts as accepted, the destination is not woken for other alerts with the same cause either.
+func TestOnlyItsOwnDestinationOrStandInAcceptsAnAlert(t *testing.T) {
+	id := api.AlertID{Subject: "blind/mx", Epoch: 1}
+	for name, c := range map[string]struct {
+		receipts   map[string]store.ReceiptState // by destination
+		isAccepted bool
+	}{
+		"its own":                        {map[string]store.ReceiptState{"ours": store.Sent}, true},
+		"another team's":                 {map[string]store.ReceiptState{"ours": store.Failed, "theirs": store.Sent}, false},
+		"the stand-in, for it":           {map[string]store.ReceiptState{"ours": store.Failed, "stand-in": store.Sent}, true},
+		"the stand-in, for another team": {map[string]store.ReceiptState{"theirs": store.Failed, "stand-in": store.Sent}, false},
+	} {
+		p := &Pipeline{cfg: Config{Store: store.NewInMemory()}}
+		for to, state := range c.receipts {
+			r := store.Receipt{State: state, Attempt: 1, At: time.Now(), Seen: time.Now()}
+			r.ReceiptID = store.ReceiptID{JobID: store.JobID{Alert: id, Action: store.Trigger}, Destination: to, Coordinator: "c1"}
+			p.cfg.Store.Note(store.Change{Receipts: []store.Receipt{r}})
+		}
+
+		a := p.newBlindAlert(Route{To: named("ours"), StandIn: named("stand-in")}, id, nil, nil)
+		if got := !a.accepted.IsZero(); got != c.isAccepted {
+			t.Errorf("%s: accepted = %t, want %t", name, got, c.isAccepted)
 		}
 	}
 }

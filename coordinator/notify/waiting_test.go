@@ -91,3 +91,36 @@ func TestASharedStandInWaitsAndIsRetriedLikeAnyDestination(t *testing.T) {
 		}
 	})
 }
+
+// One of two destinations accepts an alert. That must not count for the other, nor use up the stand-in that they share.
+func TestASharedStandInServesEachDestination(t *testing.T) {
+	refusal := &notify.Error{Permanent: true, Rejected: true, Err: errors.New("gone")}
+	for _, c := range []struct {
+		a, b error
+		want string
+	}{
+		{nil, refusal, "a stand-in"},
+		{refusal, nil, "b stand-in"},
+		{nil, nil, "a b"},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			standIn := chatRoom{name: "stand-in"}
+			p := newIdlePipeline(t, 1,
+				notify.Route{To: chatRoom{"a", c.a}, StandIn: standIn},
+				notify.Route{To: chatRoom{"b", c.b}, StandIn: standIn})
+			p.store.Note(store.Change{Jobs: []store.Job{notify.TriggerJob(time.Now(), event(alertID(1)))}})
+			ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
+			defer cancel()
+			p.Run(ctx)
+
+			var accepted []string
+			for _, r := range p.store.AllReceipts() {
+				if r.State == store.Sent {
+					accepted = append(accepted, r.Destination)
+				}
+			}
+			slices.Sort(accepted)
+			want(t, "the destinations that have the alert", strings.Join(accepted, " "), c.want)
+		})
+	}
+}

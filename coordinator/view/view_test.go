@@ -165,6 +165,21 @@ func TestTheOperatorSeesMoreThanThePublic(t *testing.T) {
 	}
 }
 
+func TestACustomerGetsOnlyItsOwnCountOfMail(t *testing.T) {
+	own := api.Mail{Sent: 2, Delayed: 2}
+	in := newOutage(named)
+	in.MailByService = map[string]api.Mail{mine: own, other: {Sent: 7, OnTime: 7}}
+	in.Mail = own.Plus(in.MailByService[other])
+
+	r := readerOf(api.Service{Name: mine, Path: path})
+	forOperator, _ := r.ForOperator(in)
+	for _, v := range []api.Incident{forOperator, r.ForPublic([]api.Incident{in}, nil).Incidents[0]} {
+		if len(v.MailByService) != 1 || v.MailByService[mine] != own || v.Mail != own {
+			t.Errorf("the customer gets %+v, and in all %+v", v.MailByService, v.Mail)
+		}
+	}
+}
+
 func TestThePublicHearsWhatAQuorumSawInAnyDomain(t *testing.T) {
 	missing := api.Mail{Sent: 5, Missing: 5}
 	for want, regions := range map[bool]map[string]api.Mail{false: {"a": missing}, true: {"a": missing, "b": missing}} {
