@@ -30,7 +30,7 @@ build: go-version ## build the binary, ./mailquorum, without symbols as in the p
 package: go-version ## build deb, rpm, apk and an OCI image for amd64 and arm64 into dist/ (Linux); ARCHES=amd64 FORMATS=deb builds one
 	deploy/package/build.sh
 
-demo: build ## show a region's fault that sends no alert, and an outage of the gateway that sends one (30 s)
+demo: build ## show one failing region that is outvoted, and an outage of the gateway that sends an alert (40 s)
 	$(GO) run ./demo -once
 
 # make test leaves these to the gate, which empties the list. Quicker tests cover the same rules.

@@ -15,8 +15,9 @@ import (
 const usage = `Usage: go run ./demo [-once] [-domains N] [-listen HOST:PORT]
 
 Runs three regions, a mail provider, its gateway, a relay and a simulated PagerDuty in this
-process, and describes what happens. First a region's network fails, and no alert is sent.
-Then the gateway holds mail, and a single alert says whom to call. Nothing leaves this host.
+process, and describes what happens. First one region cannot reach the provider, and is
+outvoted. Then the gateway holds mail, the regions agree, and a single alert says whom to
+call. Nothing leaves this host.
 
 The monitor has its default settings, and a simulated clock that runs 40 times faster.
 That clock waits for a busy machine, so the story stays the same. Afterwards the monitor
@@ -25,7 +26,7 @@ keeps running, and you can cause further faults.
 
 func main() {
 	var opt options
-	flag.BoolVar(&opt.once, "once", false, "end with the story, after half a minute, and fail if a step went wrong")
+	flag.BoolVar(&opt.once, "once", false, "end with the story, after 40 seconds, and fail if a step went wrong")
 	flag.IntVar(&opt.domains, "domains", 1, "with `N` from 2 to 500, show a service provider in its gateway's outage")
 	flag.StringVar(&opt.listen, "listen", "127.0.0.1:0", "`HOST:PORT` of the status page; port 0: any free one")
 	flag.Usage = func() {

@@ -5,14 +5,18 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"regexp"
 	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
+	"text/tabwriter"
 	"time"
 
 	"mailquorum/coordinator/incident"
 	"mailquorum/internal/api"
+	"mailquorum/internal/decision/vote"
+	"mailquorum/internal/duration"
 	"mailquorum/internal/wording"
 	"mailquorum/tests/cluster"
 	"mailquorum/tests/fake/mailsim"
@@ -23,6 +27,15 @@ const pageRegion = "eu-west"
 
 // storyStart is fixed, because the schedule of test messages follows the clock.
 var storyStart = time.Date(2026, 12, 15, 9, 0, 0, 0, time.UTC)
+
+// These are the times of the faults, after storyStart. The region's lasts longer than alerts.for. The healthy times
+// around it set it apart from the outage on the status page.
+const (
+	cutAt     = 4 * time.Minute
+	restoreAt = 9 * time.Minute
+	holdAt    = 15 * time.Minute
+	releaseAt = 21 * time.Minute
+)
 
 // lineWidth is the most columns that the story prints.
 const lineWidth = 100
@@ -62,7 +75,7 @@ func newStory(out io.Writer, dir string, domains int) (s *story, err error) {
 
 // play starts the hosts and tells the story. It stops at the first event that is not as expected.
 func (s *story) play(ctx context.Context) error {
-	chapters := []func(context.Context) error{s.playSetup, s.playIsolation, s.playOutage, s.playRecovery}
+	chapters := []func(context.Context) error{s.playSetup, s.playOneRegion, s.playOutage, s.playRecovery}
 	if s.domains > 1 {
 		chapters = []func(context.Context) error{s.playTurns, s.playSharedOutage}
 	}
@@ -100,54 +113,59 @@ func (s *story) playSetup(ctx context.Context) error {
 	if err := cluster.Await(ctx, "mail arrives in all regions", isUp); err != nil {
 		return err
 	}
-	s.say("Three regions send test messages to, from and within %s. They all arrive.", cluster.Domain)
-	return nil
+	s.say("Three regions send test messages to, from and within %s.", cluster.Domain)
+	return s.printVotes(ctx, "All arrive. These are the votes on inbound mail:", 0)
 }
 
-func (s *story) playIsolation(ctx context.Context) error {
-	s.printHeading("One region's network fails")
-	s.w.Hosts[cluster.CutRegion].SetDown(true)
-	s.say("%s can reach neither the mail servers nor the other regions.", cluster.CutRegion)
+// playOneRegion lets a region fail that can still vote, so that the others must outvote it.
+func (s *story) playOneRegion(ctx context.Context) error {
+	if err := pauseUntil(ctx, cutAt); err != nil {
+		return err
+	}
+	s.printHeading("One region loses its way to the provider")
+	s.w.CutFromTenant(cluster.CutRegion, true)
+	s.say("%s cannot reach the mailbox provider. It still reaches the other regions, and votes.", cluster.CutRegion)
 
-	if err := pause(ctx, 3*time.Minute); err != nil { // longer than alerts.for
+	if err := pauseUntil(ctx, restoreAt); err != nil {
+		return err
+	}
+	if err := s.printVotes(ctx, "One region sees inbound mail fail, and is outvoted:", 1); err != nil {
 		return err
 	}
 
-	s.w.Hosts[cluster.CutRegion].SetDown(false)
-	s.say("Its network is back.")
+	s.w.CutFromTenant(cluster.CutRegion, false)
 	isBack := func() bool { return s.w.IsShownByAll(cluster.IsUpEverywhere) }
 	if err := cluster.Await(ctx, cluster.CutRegion+" is back", isBack); err != nil {
 		return err
 	}
+	s.say("%s is back. Nobody was woken.", cluster.CutRegion)
 
-	// The region needs up to two minutes to get its vote back. The story goes on at the same time in each run.
-	if err := pause(ctx, time.Until(storyStart.Add(6*time.Minute))); err != nil {
+	if err := pauseUntil(ctx, holdAt); err != nil {
 		return err
 	}
-	if err := s.expectAlerts(0); err != nil {
-		return err
-	}
-	s.say("No alert was sent, because the other two regions saw the mail flow.")
-	return nil
+	return s.expectAlerts(0)
 }
 
 func (s *story) holdUntilAlert(ctx context.Context) error {
 	s.printHeading("The gateway holds mail")
 	s.w.Gateway.Set(mailsim.Hold)
 	s.say("The gateway still accepts every message with 250, but delivers none.")
+	return cluster.Await(ctx, "an alert is sent", func() bool { return len(s.w.Pager.Incidents()) > 0 })
+}
 
-	if err := cluster.Await(ctx, "an alert is sent", func() bool { return len(s.w.Pager.Incidents()) > 0 }); err != nil {
-		return err
-	}
-	s.say("The regions agree, and PagerDuty gets one alert:")
+func (s *story) printAlert() {
+	s.say("PagerDuty gets one alert:")
 	s.quote(s.w.Pager.Incidents()[0].Summary)
-	return nil
 }
 
 func (s *story) playOutage(ctx context.Context) error {
 	if err := s.holdUntilAlert(ctx); err != nil {
 		return err
 	}
+	if err := s.printVotes(ctx, "The regions agree that inbound mail has stopped:", 3); err != nil {
+		return err
+	}
+	s.printAlert()
 
 	bothAreDown := func() bool {
 		return s.w.IsShownByAll(cluster.IsDown, cluster.Inbound, cluster.Outbound) &&
@@ -156,17 +174,14 @@ func (s *story) playOutage(ctx context.Context) error {
 	if err := cluster.Await(ctx, "only internal mail works", bothAreDown); err != nil {
 		return err
 	}
-	s.say("The status page shows that inbound and outbound mail is stuck, and that internal mail works.")
-
-	return pause(ctx, 4*time.Minute) // so that several test messages are held
+	return pauseUntil(ctx, releaseAt)
 }
 
 func (s *story) playRecovery(ctx context.Context) error {
 	s.printHeading("The gateway releases the mail")
 	s.w.Gateway.Release(mailsim.Out)
-	s.w.Gateway.Drain(mailsim.OldestFirst(7 * time.Minute))
+	s.w.Gateway.Drain(mailsim.OldestFirst(5 * time.Minute))
 	s.w.Gateway.Set(mailsim.Normal)
-	s.say("The gateway delivers new mail again, but works off its inbound queue only slowly.")
 
 	isResolved := func() bool { return !s.w.Pager.Incidents()[0].Open() }
 	if err := cluster.Await(ctx, "the alert is resolved", isResolved); err != nil {
@@ -175,28 +190,71 @@ func (s *story) playRecovery(ctx context.Context) error {
 	if err := s.expectAlerts(1); err != nil {
 		return err
 	}
-	s.say("Mail is working again, and the alert is resolved.")
+	s.say("New mail arrives again, and the alert is resolved. Some held mail is still in the queue.")
 
-	hasMails := func(n int) func() bool { return func() bool { return len(s.w.Outside1.Deliveries()) >= n } }
-	if err := cluster.Await(ctx, "a ticket about the backlog", hasMails(1)); err != nil {
+	isOver := func() bool {
+		in := s.outage()
+		return in.Final && in.Mail.NotArrived() == 0 && len(in.Waits) > 0
+	}
+	if err := cluster.Await(ctx, "the backlog is over", isOver); err != nil {
 		return err
 	}
-	s.say("A ticket follows the backlog, and the public view tells the users:")
-	s.quote(wording.JudgeLoss(s.outage(), time.Now().UTC()).Advice)
+	return s.printResult()
+}
 
-	if err := cluster.Await(ctx, "the ticket is resolved", hasMails(2)); err != nil {
+// printResult gives the figures of the outage, and what its Received headers suggest.
+func (s *story) printResult() error {
+	in := s.outage()
+	m, downtime := in.Mail, in.Longest().Downtime
+	if downtime == 0 || m.OnTime+m.Delayed != m.Sent {
+		return fmt.Errorf("expected some downtime and no loss, but got %v and %+v", downtime, m)
+	}
+
+	s.say("The backlog is over. This is the result:")
+	s.printBlock(fmt.Sprintf("downtime       %s\nlongest delay  %s\nlost           %d of %d test messages\n",
+		duration.Format(downtime, duration.Words), duration.Format(m.Longest, duration.Precise), m.Lost, m.Sent))
+	wait, _ := in.LongestWait()
+	s.quote(wording.Suggestion(wait))
+	return nil
+}
+
+// emptyColumns matches the room that a table of votes leaves for a server's reply. This story has none.
+var emptyColumns = regexp.MustCompile(` {10,}`)
+
+// printVotes waits until so many regions see inbound mail fail, and all others see it work. It then says a sentence,
+// and prints the votes as `mailquorum status` does, with each region's last delivery time.
+func (s *story) printVotes(ctx context.Context, sentence string, failing int) error {
+	var inbound api.Service
+	isAsExpected := func() bool {
+		services := s.w.Hosts[pageRegion].Parts().Coordinator.Overview().Services
+		inbound = services[slices.IndexFunc(services, func(v api.Service) bool { return v.Name == cluster.Inbound })]
+
+		count := map[vote.Opinion]int{}
+		for _, g := range inbound.Regions {
+			if g.Latency > 0 {
+				count[g.Vote.Opinion]++
+			}
+		}
+		return count[vote.Down] == failing && count[vote.Up] == inbound.N-failing
+	}
+	if err := cluster.Await(ctx, fmt.Sprint(failing, " of the regions see inbound mail fail"), isAsExpected); err != nil {
 		return err
 	}
-	_, summary, _ := strings.Cut(s.w.Outside1.Deliveries()[1].Subject, "resolved: ")
-	s.say("The ticket is resolved:")
-	s.quote(summary)
 
-	hasWaits := func() bool { return len(s.outage().Waits) > 0 }
-	if err := cluster.Await(ctx, "the headers show where the mail waited", hasWaits); err != nil {
-		return err
+	var table strings.Builder
+	columns := tabwriter.NewWriter(&table, 0, 0, 3, ' ', 0)
+	for line := range strings.Lines(inbound.VoteTable) {
+		line = emptyColumns.ReplaceAllString(strings.TrimSpace(line), "  ")
+		isOfLine := func(g api.Region) bool { return strings.HasPrefix(line, g.Name+" ") }
+		if i := slices.IndexFunc(inbound.Regions, isOfLine); i >= 0 {
+			line += "\tlast delivery took " + duration.Format(inbound.Regions[i].Latency, duration.Precise)
+		}
+		fmt.Fprintln(columns, line)
 	}
-	s.say("The incident now says what the Received headers suggest:")
-	s.quote(wording.Responsibility(s.outage())[0])
+	columns.Flush()
+
+	s.say("%s", sentence)
+	s.printBlock(table.String())
 	return nil
 }
 
@@ -206,7 +264,7 @@ func (s *story) playTurns(ctx context.Context) error {
 		return err
 	}
 	s.say("The domains take turns at being tested. The status page draws their test messages together.")
-	return pause(ctx, 10*time.Minute)
+	return pauseUntil(ctx, 10*time.Minute)
 }
 
 // playSharedOutage leaves the gateway holding mail, so that the user can look at the outage.
@@ -214,13 +272,14 @@ func (s *story) playSharedOutage(ctx context.Context) error {
 	if err := s.holdUntilAlert(ctx); err != nil {
 		return err
 	}
+	s.printAlert()
 	s.say("The status page sets the domains whose own test messages fail apart from any for which that is inferred.")
 	return s.expectAlerts(1)
 }
 
-// pause lets a time pass that is under 15 minutes. It fails if ctx ends.
-func pause(ctx context.Context, d time.Duration) error {
-	end := time.Now().Add(d)
+// pauseUntil waits until some time after storyStart, which must be less than 15 minutes away. It fails if ctx ends.
+func pauseUntil(ctx context.Context, d time.Duration) error {
+	end := storyStart.Add(d)
 	return cluster.Await(ctx, "the end of a pause", func() bool { return !time.Now().Before(end) })
 }
 
@@ -266,10 +325,17 @@ func (s *story) say(format string, args ...any) {
 	io.WriteString(s.out, wrap(time.Now().UTC().Format("15:04  "), "       ", fmt.Sprintf(format, args...)))
 }
 
-// quote prints the monitor's own words.
-func (s *story) quote(text string) {
-	const margin = "       │ "
-	io.WriteString(s.out, wrap(margin, margin, text))
+// quoteMargin marks the monitor's own words and figures.
+const quoteMargin = "       │ "
+
+// quote prints some sentences of the monitor.
+func (s *story) quote(text string) { io.WriteString(s.out, wrap(quoteMargin, quoteMargin, text)) }
+
+// printBlock is quote for lines whose columns must stay as they are.
+func (s *story) printBlock(text string) {
+	for line := range strings.Lines(text) {
+		io.WriteString(s.out, quoteMargin+line)
+	}
 }
 
 // wrap breaks a text into lines of at most lineWidth columns. The first begins with first, and the others with margin.

@@ -57,12 +57,15 @@ func TestStory(t *testing.T) {
 			b.Errorf("the pager has %+v, want one alert that is resolved", alerts)
 		}
 		b.checkLength(printed)
-		b.checkQuote(printed)
-		if tickets := b.Outside1.Deliveries(); len(tickets) != 2 {
-			b.Errorf("%d tickets were mailed, want that about the backlog and its resolve", len(tickets))
-		}
+		b.checkQuote("README.md", printed)
+		b.checkQuote(referencePage, printed)
 
 		time.Sleep(time.Hour) // until most of the recent mail is healthy again
+		for _, ticket := range b.Outside1.Deliveries() {
+			if !strings.Contains(ticket.Subject, "backlog") && !strings.Contains(ticket.Subject, "not arrived") {
+				b.Errorf("a ticket is not about the backlog: %s", ticket.Subject)
+			}
+		}
 		b.checkLegs()
 	})
 }
@@ -92,14 +95,15 @@ func TestStoryOfManyDomains(t *testing.T) {
 func (b *bubble) checkLength(printed string) {
 	untilAlert := b.Pager.Incidents()[0].Opened.Sub(storyStart) / speed
 	untilEnd := time.Since(storyStart) / speed
-	if untilAlert > 20*time.Second || untilEnd > 45*time.Second {
+	if untilAlert > 30*time.Second || untilEnd > 45*time.Second {
 		b.Errorf("at the demo's speed, the alert comes after %v and the end after %v", untilAlert, untilEnd)
 	}
 
-	lines := strings.Split(printed, "\n")
+	once := options{once: true}
+	lines := strings.Split(once.introduction("")+printed+once.nextSteps(""), "\n")
 	isTooWide := func(line string) bool { return len([]rune(line)) > 100 }
-	if len(lines) > 47 || slices.ContainsFunc(lines, isTooWide) {
-		b.Errorf("the story has %d lines, want at most 47 of at most 100 columns", len(lines))
+	if len(lines) > 80 || slices.ContainsFunc(lines, isTooWide) {
+		b.Errorf("the story has %d lines, want at most 80 of at most 100 columns", len(lines))
 	}
 }
 
@@ -122,23 +126,25 @@ func TestTheDemoUsesTheReferenceFile(t *testing.T) {
 		"dns://9.9.9.9", "tls://control-2.test",
 		"dns://208.67.222.222", "tls://control-3.test",
 	)
-	file := regexp.MustCompile(" *#.*").ReplaceAllString(readBlock(t, "yaml"), "")
+	file := regexp.MustCompile(" *#.*").ReplaceAllString(readBlock(t, referencePage, "yaml"), "")
 
 	if want := simulated.Replace(file); !slices.Equal(strings.Fields(cluster.ReferenceFile), strings.Fields(want)) {
 		t.Errorf("the demo's file is\n%s\nbut the manual's, with the simulated names, is\n%s", cluster.ReferenceFile, want)
 	}
 }
 
-// readBlock returns the first block of code in a language from the manual's page about the reference file.
-func readBlock(t *testing.T, language string) string {
-	text, err := os.ReadFile("../docs/reference-file.md")
+const referencePage = "docs/reference-file.md"
+
+// readBlock returns the first block of code in a language from a page of the repository.
+func readBlock(t *testing.T, page, language string) string {
+	text, err := os.ReadFile("../" + page)
 	if err != nil {
 		t.Fatal(err)
 	}
 
 	block := regexp.MustCompile("(?s)```" + language + "\n(.+?)\n```").FindSubmatch(text)
 	if block == nil {
-		t.Fatalf("the page has no block of %s", language)
+		t.Fatalf("%s has no block of %s", page, language)
 	}
 	return string(block[1])
 }
@@ -161,15 +167,17 @@ func (b *bubble) checkLegs() {
 	}
 }
 
-// checkQuote checks that the demo prints the lines that the manual quotes. An ellipsis stands for any text,
-// and a time for any time.
-func (b *bubble) checkQuote(printed string) {
-	for line := range strings.SplitSeq(readBlock(b.T, "text"), "\n") {
+// checkQuote checks that the demo prints the lines that a page quotes. An ellipsis stands for any text, a time for any
+// time, and a duration for any duration.
+func (b *bubble) checkQuote(page, printed string) {
+	for line := range strings.SplitSeq(readBlock(b.T, page, "text"), "\n") {
 		pattern := strings.ReplaceAll(regexp.QuoteMeta(line), "…", ".*")
 		pattern = regexp.MustCompile(`\d\d:\d\d`).ReplaceAllLiteralString(pattern, `\d\d:\d\d`)
+		pattern = regexp.MustCompile(`(for|took) [\d\\.]+ ?[ms]`).ReplaceAllString(pattern, `$1 [\d.]+ ?[ms]`)
+		pattern = regexp.MustCompile(`  +`).ReplaceAllLiteralString(pattern, ` +`)
 		at := regexp.MustCompile(pattern + "\n").FindStringIndex(printed)
 		if at == nil {
-			b.Fatalf("the manual quotes %q, which the demo does not print at that place", line)
+			b.Fatalf("%s quotes %q, which the demo does not print at that place", page, line)
 		}
 		printed = printed[at[1]:]
 	}

@@ -35,6 +35,14 @@ var Actions = []Action{
 	{"C", "plug it in again", func(w *World) error { w.Network.Isolate(CutHost, false); return nil }},
 }
 
+// CutFromTenant takes from a region its way to the mailbox provider, or gives it back. It keeps all other connections.
+func (w *World) CutFromTenant(region string, isCut bool) {
+	w.Network.Cut(w.Hosts[region].Name, tenantHost, isCut)
+	if isCut {
+		w.Tenant.CutIMAP() // else an idle connection hides the fault for up to five minutes
+	}
+}
+
 // Buttons returns a button for each action.
 func Buttons() (all []web.Button) {
 	for i, a := range Actions {
