@@ -144,12 +144,14 @@ func TestWhatAnUnreadableOutsideMailboxExcuses(t *testing.T) {
 		restarts     bool // just before the last failed scan
 		want         probes.Excuse
 	}{
-		"one failed read":                     {after: time.Minute},
-		"five seconds":                        {after: time.Minute, lasts: 5 * time.Second},
-		"ten seconds":                         {after: time.Minute, lasts: 10 * time.Second, want: excuse.Outside},
+		"one failed read":                     {after: 5 * time.Second},
+		"five seconds":                        {after: 5 * time.Second, lasts: 5 * time.Second},
+		"ten seconds":                         {after: 5 * time.Second, lasts: 10 * time.Second, want: excuse.Outside},
+		"for longer than it was missing":      {after: time.Minute, lasts: 70 * time.Second, want: excuse.Outside},
+		"for less than that":                  {after: time.Minute, lasts: 50 * time.Second},
 		"from just before the deadline":       {after: 290 * time.Second, lasts: time.Hour, want: excuse.Outside},
 		"from just after the deadline":        {after: 310 * time.Second, lasts: time.Hour},
-		"before the deadline, with a restart": {after: time.Minute, lasts: time.Minute, restarts: true, want: excuse.Outside},
+		"before the deadline, with a restart": {after: time.Minute, lasts: 2 * time.Minute, restarts: true, want: excuse.Outside},
 		"after the deadline, with a restart":  {after: time.Hour, lasts: time.Minute, restarts: true},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -166,9 +168,8 @@ func TestWhatAnUnreadableOutsideMailboxExcuses(t *testing.T) {
 				w.RecordFailedScan(w.now, outbound, &probes.Error{Outcome: probes.Failed})
 			}
 			w.RecordScan(w.now, outbound, w.now, time.Time{})
-			w.wait(2 * time.Second)
 
-			if got := w.WithJudgement(c); got.SetAside != x.want || got.HasFailed != (x.want == "") {
+			if got := w.absent(outbound, c, time.Minute); got.SetAside != x.want || got.HasFailed != (x.want == "") {
 				t.Errorf("the canary has the excuse %q and HasFailed = %t, want the excuse %q", got.SetAside, got.HasFailed, x.want)
 			}
 		})

@@ -93,3 +93,21 @@ func TestSecondMailboxIsReallyDown(t *testing.T) {
 		})
 	}
 }
+
+// Each restart may have hidden the newest mail, but together they must not hide all of it.
+func TestSecondMailboxKeepsRestartingDuringAnOutage(t *testing.T) {
+	playTwoMailboxes(t, func(b *bubble) {
+		b.Gateway.Set(mailsim.Hold, mailsim.Out)
+		time.Sleep(10 * time.Minute)
+		for range 6 {
+			b.closeSecondIMAP(time.Minute)
+			time.Sleep(4 * time.Minute)
+		}
+		b.Gateway.Release(mailsim.Out)
+		time.Sleep(20 * time.Minute)
+
+		if down := b.accountOf(Outbound).Down; down < 35 {
+			b.Errorf("%d of 40 minutes are down, want at least 35", down)
+		}
+	})
+}
