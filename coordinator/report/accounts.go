@@ -249,14 +249,18 @@ func (d domainAccounts) listStandings() (standings wording.SLAStandings) {
 	return standings
 }
 
-// findEarlyEnd returns up to when the accounts go that end before their month, or the zero time.
-func findEarlyEnd(all []api.SLA) (end time.Time) {
+// findEarlyEnd returns up to when the accounts go, or the zero time if the last of them reaches the end of its month.
+func findEarlyEnd(all []api.SLA) time.Time {
+	var last api.SLA
 	for _, a := range all {
-		if endsEarly(a) && a.To.After(end) {
-			end = a.To.In(api.LoadZone(a.Zone))
+		if a.To.After(last.To) {
+			last = a
 		}
 	}
-	return end
+	if !endsEarly(last) {
+		return time.Time{}
+	}
+	return last.To.In(api.LoadZone(last.Zone))
 }
 
 // trouble is the downtime and the degraded time of a domain in one incident, or outside all.

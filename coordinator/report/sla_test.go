@@ -310,6 +310,9 @@ func TestARunningMonthShowsItsErrorBudget(t *testing.T) {
 		text := markdownOf(NewSLAReport(may, []api.SLA{a}))
 		wantNoTexts(t, "that of a removed domain", text, "Uptime so far", "Error budget", "may still change")
 		wantTexts(t, "that of a removed domain", text, "up to 16 May 2026", "removed from the monitor")
+
+		other.To = may.Begin.AddDate(0, 1, 0)
+		wantNoTexts(t, "that of a whole month beside it", markdownOf(NewSLAReport(may, []api.SLA{a, other})), "up to 16 May")
 	}
 }
 
