@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"mailquorum/internal/api"
@@ -77,10 +78,25 @@ func (r Reader) narrow(in api.Incident) api.Incident {
 	if isShared {
 		sumUpServices(&own)
 		closeAtDeparture(&own)
-	} else if in.Level == api.LevelRoute {
-		own.Summary = in.Summary // its title, which names only this domain
+	}
+	if in.Level == api.LevelRoute {
+		own.Summary = summarizeRoutes(in, domain, hit, isShared)
 	}
 	return own
+}
+
+// summarizeRoutes returns the title of one domain's part in a ticket about routes, or "" if that is not known. The
+// title of a shared ticket may be about another domain, so only the domain's own present trouble can replace it.
+func summarizeRoutes(in api.Incident, domain string, hit []api.Service, isShared bool) string {
+	if !isShared {
+		return in.Summary
+	}
+	for _, s := range hit {
+		if first, _, _ := strings.Cut(s.RouteTrouble+" ", ". "); s.RouteTrouble != "" && in.Closed.IsZero() {
+			return domain + ": " + strings.ToLower(first[:1]) + first[1:]
+		}
+	}
+	return ""
 }
 
 // maySuspect reports whether a provider is on a service's path, or was so during an incident.

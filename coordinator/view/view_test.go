@@ -286,3 +286,18 @@ func TestARarelyTestedDomainSharesTheBacklog(t *testing.T) {
 		}
 	}
 }
+
+func TestADomainsPartOfATicketAboutRoutesHasItsOwnTitle(t *testing.T) {
+	in := newOutage(named)
+	in.Subject, in.Level, in.Summary = "route/acme", api.LevelRoute, "2 domains: mail from other.test is refused"
+	for trouble, want := range map[string]string{
+		"Inbound mail lands in junk. Mail from a.test is delayed.": ": inbound mail lands in junk",
+		"Mail from a.test is delayed.":                             ": mail from a.test is delayed",
+		"":                                                         "",
+	} {
+		own, _ := readerOf(api.Service{Name: mine, Path: path, RouteTrouble: trouble}).ForOperator(in)
+		if got := strings.TrimPrefix(own.Summary, "own.test"); got != want {
+			t.Errorf("with the trouble %q, the title is %q", trouble, own.Summary)
+		}
+	}
+}

@@ -31,7 +31,7 @@ func Title(in api.Incident) string {
 		return in.Summary
 	}
 	if in.Subject.Kind() == api.SubjectRoute && in.Summary != "" { // 0.9.0 has stored none
-		return inPastTense.Replace(in.Summary) + titleSpan(in)
+		return inPastTense.Replace(in.Summary) // without a duration, since other trouble may have kept the ticket open
 	}
 
 	services := titleServices(in, lasts)
