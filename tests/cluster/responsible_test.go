@@ -106,7 +106,7 @@ func TestAPersonNamesTheResponsibleProvider(t *testing.T) {
 		}
 
 		decide("eu-west", "tenant.test")
-		wantCharges("", "down, claim")
+		wantCharges("", "down") // its 99.9 % allow 44 minutes in January, where the gateway's 100 % allow none
 		if page := b.askAsAnn("eu-west", "/reports/"+id, nil); !regexp.MustCompile(`>Acme</td><td[^>]*>mx\d.gateway.test`).MatchString(page) {
 			b.Errorf("the report has dropped the evidence about the gateway:\n%s", page)
 		}

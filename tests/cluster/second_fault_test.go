@@ -23,7 +23,8 @@ func TestASecondFaultDoesNotRewriteTheFirst(t *testing.T) {
 		time.Sleep(8 * time.Minute)
 		b.wantText("/public/", "Email cannot be read, and outgoing email is stuck.")
 		b.wantText("/", "some may have arrived unseen")
-		if !b.Room.has("internal mail cannot be read.") || b.Room.has("Inbound and internal mail cannot be read since") {
+		isTold := b.Room.has("Inbound and internal mail of example.test cannot be read.")
+		if !isTold || b.Room.has("Inbound and internal mail cannot be read since") {
 			b.Errorf("want the later symptom, without the first fault's start: %.250q", b.Room.Messages())
 		}
 

@@ -77,8 +77,12 @@ func TestTheOutageOf2013AtAServiceProvider(t *testing.T) {
 // Two teams look after four customers each, and the outage spares one of each team's. The first team's customers are
 // repaired first.
 func TestTwoTeamsShareAnOutageThatIsRepairedInStages(t *testing.T) {
-	inBubble(t, twoTeamsFile(), func(b *bubble) {
-		time.Sleep(15 * time.Minute)
+	skipIfShort(t)
+	inWorld(t, twoTeamsFile(), func(b *bubble) {
+		b.must(b.StartCluster(b.Context()))
+		time.Sleep(15 * time.Minute) // each domain has its first turn
+		b.awaitAllUp()
+
 		for _, i := range []int{1, 2, 3, 5, 6, 7} {
 			b.Gateway.Set(mailsim.Hold, "@"+CustomerDomain(i))
 		}
@@ -160,7 +164,7 @@ func (b *bubble) checkSparedCustomers() {
 		domain := CustomerDomain(i)
 		view := "/public/domains/" + domain + "/"
 		b.wantText(view, "Email works.", "None so far.")
-		b.wantText(view+"sla/"+thisMonth().String(), "Uptime 100 %")
+		b.wantText(view+"sla/"+thisMonth().String(), "Uptime so far 100 %")
 		if _, err := b.coordinator(measured).Report(firstIncident, domain); !errors.Is(err, api.ErrNotFound) {
 			b.Errorf("the incident's report for %s gives the error %v, want that there is none", domain, err)
 		}
