@@ -240,15 +240,6 @@ var outcomeNames = [...]string{
 	Unknown:    "unknown",
 }
 
-// AllOutcomes lists all outcomes.
-func AllOutcomes() []Outcome {
-	all := make([]Outcome, len(outcomeNames))
-	for i := range all {
-		all[i] = Outcome(i)
-	}
-	return all
-}
-
 // Label returns the outcome's name in logs, traces and the output of commands. It is that of String, but "overdue" for
 // Lost: such a message may still arrive, and only the history can tell, after a week, that it is lost.
 func (o Outcome) Label() string {

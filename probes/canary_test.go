@@ -41,7 +41,7 @@ func TestAnEmptyCanaryIsShort(t *testing.T) {
 }
 
 func TestOutcomesAndStagesHaveNames(t *testing.T) {
-	for _, o := range AllOutcomes() {
+	for o := range Outcome(len(outcomeNames)) {
 		var back Outcome
 		b, _ := o.MarshalText()
 		if err := back.UnmarshalText(b); err != nil || back != o {

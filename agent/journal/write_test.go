@@ -14,6 +14,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"mailquorum/internal/sqlite"
+	"mailquorum/internal/testing/enum"
 	"mailquorum/probes"
 )
 
@@ -27,7 +28,7 @@ func TestWhatWasSavedOutlivesAKill(t *testing.T) {
 	unsettled := []probes.Outcome{probes.Ambiguous, probes.InFlight}
 	for i := range 12 {
 		for range rng.IntN(20) {
-			c := probes.Canary{ID: probes.ID{byte(rng.IntN(40))}, Service: "s", Sent: time.Now(), Outcome: probes.AllOutcomes()[rng.IntN(len(probes.AllOutcomes()))]}
+			c := probes.Canary{ID: probes.ID{byte(rng.IntN(40))}, Service: "s", Sent: time.Now(), Outcome: enum.Outcomes()[rng.IntN(len(enum.Outcomes()))]}
 			if rng.IntN(2) == 0 {
 				c.Outcome = unsettled[rng.IntN(2)]
 			}

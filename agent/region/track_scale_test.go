@@ -10,6 +10,7 @@ import (
 	"pgregory.net/rapid"
 
 	"mailquorum/internal/roster"
+	"mailquorum/internal/testing/enum"
 	"mailquorum/probes"
 )
 
@@ -126,7 +127,7 @@ func TestTheIndexIsTheWalk(t *testing.T) {
 					f.setAttemptStart(fl, now)
 				}
 			case what == 6:
-				f.setOutcome(one(), now, rapid.SampledFrom(probes.AllOutcomes()).Draw(t, "resolved"), probes.StageNone)
+				f.setOutcome(one(), now, rapid.SampledFrom(enum.Outcomes()).Draw(t, "resolved"), probes.StageNone)
 			}
 			for i := range 4 {
 				n, oldest, overdue := 0, time.Duration(0), false

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"mailquorum/internal/roster"
+	"mailquorum/internal/testing/enum"
 	"mailquorum/probes"
 	"mailquorum/probes/message"
 	"mailquorum/probes/reader"
@@ -274,7 +275,7 @@ func TestReplaysTakeNoMemory(t *testing.T) {
 func TestABounceResolvesAnOpenCanary(t *testing.T) {
 	now := time.Date(2024, 1, 16, 10, 0, 0, 0, time.UTC)
 	report := reader.Sighting{At: now, DSN: &message.DSN{Action: "failed", Status: "5.1.1", Reporter: "mx.test", Reply: probes.Reply{Code: 550, Enhanced: "5.1.1"}}}
-	for _, o := range probes.AllOutcomes() {
+	for _, o := range enum.Outcomes() {
 		f := newTracker(time.Minute, time.Hour)
 		fl := f.add(probes.Canary{ID: probes.ID{1}, Outcome: o}, box)
 		open := o.Open() || o == probes.Lost || o == probes.Unknown // no better classification is known for these

@@ -1,6 +1,7 @@
 package incident
 
 import (
+	"slices"
 	"time"
 
 	"mailquorum/internal/api"
@@ -157,7 +158,7 @@ func Kinds() []api.SubjectKind {
 }
 
 // IsKind reports whether the alerts of that kind belong to incidents.
-func IsKind(name api.SubjectKind) bool { return name == api.SubjectDelivery || findKind(name) != nil }
+func IsKind(name api.SubjectKind) bool { return slices.Contains(Kinds(), name) }
 
 // TraitsOf returns the traits of a kind of incident, or the zero value for an unknown kind.
 func TraitsOf(name api.SubjectKind) Traits {

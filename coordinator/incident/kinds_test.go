@@ -4,6 +4,7 @@ import (
 	"os"
 	"regexp"
 	"slices"
+	"strings"
 	"testing"
 
 	"mailquorum/internal/api"
@@ -28,6 +29,9 @@ func TestEveryKindIsComplete(t *testing.T) {
 		}
 	}
 
+	if missing := findMissingWords("example"); len(missing) != 3 {
+		t.Errorf("an unknown kind lacks only %q, want all three texts", missing)
+	}
 	for _, kind := range episodeKinds {
 		if findKind(kind.name) != kind {
 			t.Errorf("the kind %q has two rows in episodeKinds, want one", kind.name)
@@ -44,11 +48,28 @@ func TestEveryKindIsComplete(t *testing.T) {
 					kind.name, field)
 			}
 		}
-		for _, field := range wording.MissingWords(kind.name) {
+		for _, field := range findMissingWords(kind.name) {
 			t.Errorf("the kind %q lacks %q, want it set in wordsByKind, in internal/wording/ticket_kinds.go",
 				kind.name, field)
 		}
 	}
+}
+
+// findMissingWords returns the texts for which a kind gets only the general words of an unknown kind.
+func findMissingWords(kind api.SubjectKind) (fields []string) {
+	in := api.Incident{Subject: api.NewSubject(kind, "acme"), Level: kind.Level(), State: api.IncidentOpen, Services: []string{"a"}}
+	status := api.Status{Services: []api.Service{{Name: "a", State: api.Up}}, Incidents: []api.Incident{in}}
+
+	for field, text := range map[string]string{
+		"title":   wording.Title(in),
+		"warning": wording.DomainState(status.Domains()[0]),
+		"over":    wording.TroubleOver(kind, wording.MailFlows{{Domain: "a"}}).Summary,
+	} {
+		if strings.Contains(text, "ticket of the kind") {
+			fields = append(fields, field)
+		}
+	}
+	return fields
 }
 
 func TestARowIsEnoughForATicketWithItsOwnText(t *testing.T) {

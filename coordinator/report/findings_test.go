@@ -15,6 +15,7 @@ import (
 	"mailquorum/internal/api"
 	"mailquorum/internal/decision/excuse"
 	"mailquorum/internal/roster"
+	"mailquorum/internal/testing/enum"
 	"mailquorum/internal/wording"
 	"mailquorum/probes"
 )
@@ -142,7 +143,7 @@ func row(sent time.Duration, o probes.Outcome, latency time.Duration) history.Ro
 func TestTheAccountAddsUp(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		var rows []history.Row
-		for _, o := range rapid.SliceOf(rapid.SampledFrom(probes.AllOutcomes())).Draw(t, "outcomes") {
+		for _, o := range rapid.SliceOf(rapid.SampledFrom(enum.Outcomes())).Draw(t, "outcomes") {
 			rows = append(rows, row(0, o, time.Duration(rapid.IntRange(0, 200).Draw(t, "seconds"))*time.Second))
 		}
 		r := buildReport(rapid.SampledFrom([]api.IncidentState{api.IncidentOpen, api.IncidentClosed}).Draw(t, "state"), rows)

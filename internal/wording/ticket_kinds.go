@@ -121,21 +121,6 @@ func wordsOf(kind api.SubjectKind) kindWords {
 	return words
 }
 
-// MissingWords returns which of "title", "warning" and "over" a kind of incident other than delivery lacks.
-func MissingWords(kind api.SubjectKind) (fields []string) {
-	words := wordsByKind[kind]
-	if words.title == nil {
-		fields = append(fields, "title")
-	}
-	if words.warning == "" && kind.Level() != api.LevelBlind {
-		fields = append(fields, "warning")
-	}
-	if words.over == "" {
-		fields = append(fields, "over")
-	}
-	return fields
-}
-
 // TroubleOver words the end of a ticket about mail, or of the alert that the monitor cannot test.
 func TroubleOver(kind api.SubjectKind, mail MailFlows) Notification {
 	return newNotification("Resolved: "+mail.label(), Trouble{Mail: mail}.about(wordsOf(kind).over))

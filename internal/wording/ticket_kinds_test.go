@@ -1,7 +1,6 @@
 package wording
 
 import (
-	"slices"
 	"strings"
 	"testing"
 
@@ -16,8 +15,5 @@ func TestAnUnknownKindBorrowsNoSentence(t *testing.T) {
 		if !strings.Contains(text, `ticket of the kind "example"`) {
 			t.Errorf("%q does not name the kind", text)
 		}
-	}
-	if got := MissingWords("example"); !slices.Equal(got, []string{"title", "warning", "over"}) {
-		t.Errorf("it lacks only %q", got)
 	}
 }

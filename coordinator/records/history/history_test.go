@@ -20,6 +20,7 @@ import (
 	"mailquorum/internal/cluster/canarysync"
 	"mailquorum/internal/roster"
 	"mailquorum/internal/secret"
+	"mailquorum/internal/testing/enum"
 	"mailquorum/probes"
 )
 
@@ -286,7 +287,7 @@ func testAnswers(t *testing.T, b *History) {
 	f := newFleet()
 	at := func(i int) time.Time { return start.Add(time.Duration(i) * time.Second) }
 	var all []Entry
-	for i, o := range probes.AllOutcomes() {
+	for i, o := range enum.Outcomes() {
 		c := probes.Canary{
 			ID:      probes.NewID(),
 			Route:   "r",

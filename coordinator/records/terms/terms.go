@@ -68,9 +68,6 @@ func (t Terms) listWindows(until time.Time) (all []Window) {
 // Log is all terms, oldest first. The first also holds before its time. It must not be empty.
 type Log []Terms
 
-// Always returns the log of a configuration that has never changed.
-func Always(c Configuration) Log { return Log{new(Pool).Add(c)} }
-
 // NewLog sorts the terms by their time, in place.
 func NewLog(all []Terms) Log {
 	slices.SortFunc(all, func(a, b Terms) int { return a.From.Compare(b.From) })

@@ -185,7 +185,7 @@ func (t tale) buildStore(s *scenario.Scenario, r *scenario.Result) *store.Store 
 // listIncidents returns the incidents as people see them, newest first.
 func listIncidents(s *scenario.Scenario, st *store.Store) (all []api.Incident) {
 	for _, in := range st.Incidents(1000) {
-		all = append(all, terms.Always(terms.Configuration{Roster: s.Roster}).Attribute(in))
+		all = append(all, scenario.UnchangedTerms(terms.Configuration{Roster: s.Roster}).Attribute(in))
 	}
 	return all
 }
@@ -250,7 +250,7 @@ func evaluateMonth(s *scenario.Scenario, r *scenario.Result, st *store.Store) (a
 	}
 
 	meter := terms.Meter{
-		Terms: terms.Always(terms.Configuration{Roster: s.Roster, Rules: rules}),
+		Terms: scenario.UnchangedTerms(terms.Configuration{Roster: s.Roster, Rules: rules}),
 		Now:   s.Begin.AddDate(0, 1, 0),
 		Read: func(name string, from, to time.Time) ([]downtime.Lane, error) {
 			service, _ := s.Roster.Service(name)
