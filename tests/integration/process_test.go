@@ -161,8 +161,8 @@ func getFile(t testing.TB, path string) string {
 
 // The last release, and its commit.
 const (
-	lastVersion = "0.8.0"
-	lastRelease = "ec14a3857d87c98dd2254b21915636e08374cc98"
+	lastVersion = "0.9.0"
+	lastRelease = "f799e7294cee369fa74e031b028b81f60c7df428"
 )
 
 // checkOutLastRelease returns a directory with the source of the last release. It needs the repository's history.

@@ -67,10 +67,9 @@ interval: 20s
 deadline: 1m
 ` + threeRegions + onePager + controls
 
-// playCannotTest has the outside account refuse its password. A host of 0.8.0 then alerts once for each provider, while
-// a newer one holds the second alert back. It must resolve both all the same.
+// playCannotTest has the outside account refuse its password. The two providers share it, so they get one alert and one
+// resolve, whichever release sends them.
 func (order upgradeOrder) playCannotTest(t *testing.T, programs releases) {
-	const providers = 2
 	c := newCluster(startLab(t), twoProvidersFile, nil)
 	defer c.logPagerCalls()
 	c.program = programs.old
@@ -79,16 +78,16 @@ func (order upgradeOrder) playCannotTest(t *testing.T, programs releases) {
 	c.upgrade(programs, order.before)
 
 	c.changePassword("outside", "secret-agent1", "renewedPassword")
-	c.awaitBlindAlerts(providers, open)
+	c.awaitOneBlindAlert(open)
 	c.upgrade(programs, order.during)
 	c.outlastBlindWait()
-	c.awaitBlindAlerts(providers, open)
+	c.awaitOneBlindAlert(open)
 
 	c.changePassword("outside", "renewedPassword", "secret-agent1")
-	c.awaitBlindAlerts(providers, resolved)
+	c.awaitOneBlindAlert(resolved)
 	c.upgrade(programs, order.after)
 	c.outlastBlindWait()
-	c.awaitBlindAlerts(providers, resolved)
+	c.awaitOneBlindAlert(resolved)
 }
 
 // upgrade restarts some hosts in turn with the current program.
@@ -119,19 +118,18 @@ func (l *lab) changePassword(server, from, to string) {
 	time.Sleep(time.Second) // Dovecot looks at the file once a second
 }
 
-// awaitBlindAlerts waits until n "cannot test" alerts are all open or all resolved. There must be no other alert.
-func (l *lab) awaitBlindAlerts(n int, state bool) {
+// awaitOneBlindAlert waits until one "cannot test" alert is open or resolved. There must be no other alert.
+func (l *lab) awaitOneBlindAlert(state bool) {
 	l.Helper()
 	isTicket := func(a pagersim.Incident) bool { return a.Severity == "warning" }
 	isOther := func(a pagersim.Incident) bool { return !strings.Contains(a.Key, "/"+string(api.SubjectBlind)+"/") }
-	differs := func(a pagersim.Incident) bool { return a.Open() != state }
 
-	within(l.T, patience, fmt.Sprintf("%d alerts (open: %t)", n, state), func() string {
+	within(l.T, patience, fmt.Sprintf("one alert (open: %t)", state), func() string {
 		alerts := slices.DeleteFunc(l.alerts(), isTicket)
-		if len(alerts) > n || slices.ContainsFunc(alerts, isOther) {
-			l.Fatalf("want only %d alerts that the monitor cannot test: %+v", n, alerts)
+		if len(alerts) > 1 || slices.ContainsFunc(alerts, isOther) {
+			l.Fatalf("want only one alert that the monitor cannot test: %+v", alerts)
 		}
-		if len(alerts) < n || slices.ContainsFunc(alerts, differs) {
+		if len(alerts) == 0 || alerts[0].Open() != state {
 			return fmt.Sprintf("%+v", alerts)
 		}
 		return ""
