@@ -11,11 +11,20 @@ import (
 
 var healthyDays = flag.Int("healthy-days", 1, "how long TestAHealthyMonthOnOneHost runs; make healthy-month has 30")
 
-// TestAHealthyMonthOnOneHost counts the false alerts of the reference file on a single host, through the daemon and its
-// self-check. The provider works all the time. As in the simulator's healthy years, the host's network fails once a day
-// for a minute on average, and its controls see four of five such faults.
+// TestAHealthyMonthOnOneHost counts the false alerts of the README's two mailboxes on a single host, through the
+// daemon and its self-check. The provider works all the time. As in the simulator's healthy years, the host's network
+// fails once a day for a minute on average, and its controls see four of five such faults.
 func TestAHealthyMonthOnOneHost(t *testing.T) {
-	onOneHost(t, loneFile, func(b *bubble, h *Host) {
+	playTwoMailboxes(t, func(b *bubble) {
+		h := b.Hosts["eu-west"]
+		cutFromMailboxes := func(isCut bool) {
+			b.Network.Cut(h.Name, "mail.outside-1.test", isCut)
+			b.cutFromServers(isCut)
+			if isCut {
+				b.Outside1.CutIMAP()
+			}
+		}
+
 		r := rand.New(rand.NewPCG(*firstOf, 58))
 		draw := func(mean time.Duration) time.Duration { return time.Duration(r.ExpFloat64() * float64(mean)) }
 		end := time.Now().Add(time.Duration(*healthyDays) * 24 * time.Hour)
@@ -25,7 +34,7 @@ func TestAHealthyMonthOnOneHost(t *testing.T) {
 			time.Sleep(pause)
 			set := h.SetDown
 			if faults++; r.Float64() >= 0.8 {
-				set = b.cutFromServers
+				set = cutFromMailboxes
 				unseen++
 			}
 			set(true)
@@ -43,12 +52,15 @@ func TestAHealthyMonthOnOneHost(t *testing.T) {
 			}
 		}
 		tickets, _ := b.newsOf("warning")
+		alerts := b.findPosts(alertMark)
 		b.Logf("%d days with %d faults, of which the controls missed %d: %d incidents of delivery, %d alerts, %d tickets",
-			*healthyDays, faults, unseen, delivery, len(b.Pager.Incidents()), len(tickets))
+			*healthyDays, faults, unseen, delivery, len(alerts), len(tickets))
 		for _, service := range allServices {
 			a := b.accountOf(service)
 			b.Logf("%s: %d minutes down, %d degraded, %d unknown", service, a.Down, a.Degraded, a.Unknown)
 		}
-		b.wantNoAlert()
+		if len(alerts) > 0 {
+			b.Errorf("the room has got alerts: %+v", alerts)
+		}
 	})
 }
