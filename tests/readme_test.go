@@ -3,6 +3,7 @@ package tests
 import (
 	"fmt"
 	"os"
+	"regexp"
 	"strconv"
 	"strings"
 	"testing"
@@ -63,19 +64,27 @@ func (f figures) healthyRow() string {
 	return fmt.Sprintf("| %s days without an outage | %s, and %s tickets |\n", days, alerts, counts[2])
 }
 
+// healthyMonthPattern finds in docs/measurements.md for how many days the daemon has run without a false alert.
+var healthyMonthPattern = regexp.MustCompile(`(?s)## A healthy month on one host.* for (\d+) virtual days.* no alert,`)
+
 // readmeSummary returns what the README says of its own two setups. Except for the false alerts, it gives one figure
-// for both, so they must agree.
-func (f figures) readmeSummary() string {
+// for both, so they must agree. Those of a single host are the daemon's, because the simulator lacks its self-check.
+func (f figures) readmeSummary(measurements string) string {
 	const oneHost, threeHosts = "two mailboxes, one host", "two mailboxes, three hosts"
-	one, three := f.cells(oneHost+" |"), f.cells(threeHosts+" |") // the name, days, incidents and alerts
+	three := f.cells(threeHosts + " |") // the name, days, incidents and alerts
 	if three[3] != "0" {
 		f.Errorf("three hosts have sent %s false alerts", three[3])
 	}
+	month := healthyMonthPattern.FindStringSubmatch(measurements)
+	if month == nil {
+		f.Fatal("docs/measurements.md does not say that the healthy month gave no alert")
+	}
 
 	summarize := func(monitor string) string {
-		return fmt.Sprintf("Stuck mail gave %s. In %s healthy days, one host sent %s false alerts, and three hosts sent none. "+
-			"A real host checks its own network more closely, so it should send fewer. %s",
-			f.outcome(monitor+": all held"), one[1], one[3], f.describeIncidents(monitor))
+		return fmt.Sprintf("Stuck mail gave %s. Three hosts sent no false alert in %s days. "+
+			"The real daemon on one host sent [none in %s days](docs/measurements.md#a-healthy-month-on-one-host), "+
+			"but can if only its route to your provider fails. %s",
+			f.outcome(monitor+": all held"), three[1], month[1], f.describeIncidents(monitor))
 	}
 	if summarize(oneHost) != summarize(threeHosts) {
 		f.Errorf("the README must tell its setups apart:\n%s\n%s", summarize(oneHost), summarize(threeHosts))
@@ -135,7 +144,8 @@ func TestTheReadmeHasTheSimulatorsFigures(t *testing.T) {
 		"Another %s would have shown only in the provider's own notices, and %s not at all.\n", all[1], all[2], all[3], all[4], all[5])
 
 	unwrap := func(text string) string { return strings.Join(strings.Fields(text), " ") }
-	for page, want := range map[string]string{"docs/reference-file.md": want, "README.md": f.readmeSummary()} {
+	summary := f.readmeSummary(read("../docs/measurements.md"))
+	for page, want := range map[string]string{"docs/reference-file.md": want, "README.md": summary} {
 		if !strings.Contains(unwrap(read("../"+page)), unwrap(want)) {
 			t.Errorf("by docs/decision.md, %s must say:\n%s", page, want)
 		}

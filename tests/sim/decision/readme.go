@@ -16,7 +16,7 @@ One mailbox at another provider replaces the relay and the regions' port 25. Eac
 
 const readmeHealthyDays = `
 In these healthy days, the hosts' own networks fail as in the [healthy years](#healthy-years), and the outside provider never does. Three hosts must send no alert.
-A single host has no target, because nobody can contradict it when its controls miss such a fault.
+A single host has no target. Its false alerts here come from the simulator, which lacks the host's self-check. The real daemon's figure is [measured separately](measurements.md#a-healthy-month-on-one-host).
 
 | monitor | days | incidents | alerts | tickets |
 |---|---|---|---|---|
