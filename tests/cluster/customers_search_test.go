@@ -458,6 +458,6 @@ func (s *customerTale) checkUptime(c *customerTruth) {
 	if hasFigure {
 		uptime := wording.Percentage(100 * ratio)
 		s.wantText("/?domain="+c.domain+"&period=1d", "uptime "+uptime)
-		s.wantText("/public/domains/"+c.domain+"/sla/"+thisMonth().String(), "Uptime "+uptime)
+		s.wantText("/public/domains/"+c.domain+"/sla/"+thisMonth().String(), "Uptime so far "+uptime)
 	}
 }
