@@ -122,7 +122,7 @@ func (p *Pacer) takeTurns(now time.Time, result *verdict.Result, plan *Plan) {
 }
 
 // repeatMissedTurn has a monitor of one region send a canary as soon as its network is back. Otherwise it would have no
-// result until its next turn, and would alert that it cannot test.
+// result until its next turn, and would notice a stop only then.
 func (p *Pacer) repeatMissedTurn(now time.Time, st *schedule, plan *Plan) {
 	if st.missed != nil && p.isUseful(st.missed.Route) &&
 		p.sendFollowUp(now, []*lane{st.missed}, replacementSpare, -1, plan) != postponed {
