@@ -144,11 +144,11 @@ var gatewayRows = []row{
 		alert: []string{outboundStops + "Acme.", "on a blocklist", "zen[.]spamhaus[.]org"}, down: named{Outbound: gateway},
 	},
 	{
-		name: "mx1 down", file: withMoreMail(File), lasts: 12 * time.Minute, fault: func(b *bubble) { b.must(b.Gateway[0].SetSMTPDown(true)) },
+		name: "mx1 down", file: withMoreMail(File), lasts: 20 * time.Minute, fault: func(b *bubble) { b.must(b.Gateway[0].SetSMTPDown(true)) },
 		tickets: []string{"No mail to example.test comes through mx1.gateway.test"},
 	},
 	{
-		name: "mx1 drops all packets", file: withMoreMail(File), lasts: 12 * time.Minute, isPartial: true, fault: func(b *bubble) { b.Gateway[0].SetDown(true) },
+		name: "mx1 drops all packets", file: withMoreMail(File), lasts: 20 * time.Minute, isPartial: true, fault: func(b *bubble) { b.Gateway[0].SetDown(true) },
 		tickets: []string{"No mail to example.test comes through mx1.gateway.test"},
 	},
 	{
