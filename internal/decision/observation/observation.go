@@ -86,6 +86,12 @@ func (o *Observation) IsRefused() bool {
 	return o.Outcome == probes.Bounced || o.Outcome == probes.Failed && o.Stage == probes.StageEnvelope
 }
 
+// HasBounced reports whether a bounce has come back for a canary. Its outcome is then Bounced, unless the bounce is
+// about our own account, such as its sending limit.
+func (o *Observation) HasBounced() bool {
+	return o.Outcome == probes.Bounced || o.Stage == probes.StageTransit && o.Outcome.Weight() == probes.WeightAccount
+}
+
 // IsUnsubmitted reports whether the sender's server did not accept a canary. One that it refused after
 // DATA may still arrive, so its outcome stays open.
 func (o *Observation) IsUnsubmitted() bool {

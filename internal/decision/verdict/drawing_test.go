@@ -26,6 +26,7 @@ package verdict
 //	u  the mailbox is unreadable                P  the mailbox refuses our password
 //	U  it refuses a login with the right secret
 //	a  it bounces, as its sender fails SPF and DKIM
+//	B  it bounces, as our own account is blocked
 //
 // Several u, U or P in a row are one period, from the first to the last. It is over if another mark follows.
 //
@@ -37,6 +38,7 @@ package verdict
 //	bypass                          the route past the gateway
 //	content                         canaries with an attachment: overdue after 10 minutes, and missing after 30
 //	late=8m                         how long l takes
+//	bounce=45s                      how long x, g, b and B take to bounce
 //	released=9m                     when h arrives
 //	shift=10s                       the whole line is that much later
 //	excuse=outside                  the region sets aside all but its prompt arrivals
@@ -84,6 +86,7 @@ var observationsByMark = map[byte]observation.Observation{
 
 	'p': {Excuse: excuse.Account, Outcome: probes.AuthFailed, Stage: probes.StageAuth, Reply: reply(535, "5.7.8")},
 	'q': {Excuse: excuse.Account, Outcome: probes.AuthFailed, Stage: probes.StageAuth},
+	'B': {Excuse: excuse.Account, Outcome: probes.Policy, Stage: probes.StageTransit, Reply: reply(550, "5.1.8")},
 	't': {Excuse: excuse.Account, Outcome: probes.Throttled, Stage: probes.StageEnvelope, Reply: reply(450, "4.7.0")},
 	'y': {Excuse: excuse.Account, Outcome: probes.Policy, Stage: probes.StageData, Reply: reply(550, "5.7.1")},
 	'f': {Excuse: excuse.Full, Outcome: probes.Policy, Stage: probes.StageTransit, Reply: reply(552, "5.2.2")},
@@ -123,6 +126,7 @@ type line struct {
 	direction             roster.Direction
 	isBypass              bool
 	late, released, shift time.Duration
+	bounce                time.Duration
 }
 
 func newDrawing(t *testing.T, text *datadriven.TestData) *drawing {
@@ -171,6 +175,8 @@ func (d *drawing) applyLabel(l *line, key, value string) {
 		l.IsContent = true
 	case "late":
 		l.late = d.parseDuration(value)
+	case "bounce":
+		l.bounce = d.parseDuration(value)
 	case "released":
 		l.released = d.parseDuration(value)
 	case "shift":
@@ -285,6 +291,12 @@ func (d *drawing) buildObservation(l line, column int) observation.Observation {
 		}
 	case mark == 'l':
 		o.Known = o.Sent.Add(l.late)
+	case o.HasBounced() && l.bounce > 0:
+		o.Known = o.Sent.Add(l.bounce)
+		if o.Known.After(d.now()) {
+			o.Outcome, o.Stage, o.Known = probes.InFlight, probes.StageNone, d.now()
+			o.Reply, o.Refusers, o.Excuse = probes.Reply{}, 0, ""
+		}
 	case mark == 'h' && l.released > 0:
 		o.Outcome, o.Known = probes.Delivered, start.Add(l.released)
 	case mark == 'h', mark == 'd':
