@@ -85,3 +85,64 @@ func TestAFloodFailsNoMailbox(t *testing.T) {
 		}
 	})
 }
+
+// After an outage, the held mail comes at once. It is all read before any of it is deleted, and deleting then catches up.
+func TestABacklogIsReadBeforeItIsDeleted(t *testing.T) {
+	const backlog = 60
+	for delay, limit := range map[time.Duration]time.Duration{
+		0: 30 * time.Second, 500 * time.Millisecond: 90 * time.Second, 2 * time.Second: 6 * time.Minute,
+	} {
+		play(t, fmt.Sprint("a request takes ", delay), func(w *world) {
+			w.FillsPages.Store(true)
+			m := w.watch()
+			w.Intercept(func(_ http.ResponseWriter, r *http.Request) bool {
+				if n := len(m.events().seen); r.Method == http.MethodPost && n < backlog {
+					w.Errorf("a message is deleted while %d are unread", backlog-n)
+				}
+				time.Sleep(delay)
+				return false
+			})
+			for range backlog {
+				w.Put("inbox", newCanary(ownKey))
+			}
+
+			began := time.Now()
+			for len(m.events().seen) < backlog && time.Since(began) < time.Hour {
+				sleep(time.Second)
+			}
+			w.Logf("read after %v", time.Since(began))
+			if time.Since(began) > limit {
+				w.Errorf("want at most %v", limit)
+			}
+			if sleep(15 * time.Minute); w.Count("inbox") > 0 {
+				w.Errorf("%d messages were not deleted", w.Count("inbox"))
+			}
+		})
+	}
+}
+
+// Graph allows 10,000 requests in ten minutes for each mailbox, which three regions usually share. If Graph
+// answered within 20 ms, three would exceed that by 2 %, and would have to obey its Retry-After.
+func TestAFloodIsReadWithinTheRequestLimit(t *testing.T) {
+	const limit = 10_000 / 3
+	for _, delay := range []time.Duration{50 * time.Millisecond, 100 * time.Millisecond, 300 * time.Millisecond} {
+		play(t, fmt.Sprint("a request takes ", delay), func(w *world) {
+			w.FillsPages.Store(true)
+			for range limit + 1 {
+				w.Put("inbox", []byte("From: anna@elsewhere.test\r\n\r\nAn offer"))
+			}
+			var requests atomic.Int32
+			w.Intercept(func(http.ResponseWriter, *http.Request) bool {
+				requests.Add(1)
+				time.Sleep(delay)
+				return false
+			})
+
+			w.watch()
+			sleep(10 * time.Minute)
+			if w.Logf("%d requests", requests.Load()); requests.Load() > limit {
+				w.Errorf("want at most %d", limit)
+			}
+		})
+	}
+}

@@ -24,8 +24,8 @@ import (
 	"mailquorum/tests/fake/mailsim"
 )
 
-// pageSize is small, so that tests follow nextLinks. Graph may return less than a client prefers.
-const pageSize = 6
+// smallPage is the default size of a page, so that tests follow nextLinks. Graph may return less than a client prefers.
+const smallPage = 6
 
 // Colleague has a mailbox in the tenant, which is outside the application's management scope. Nobody has none.
 const (
@@ -41,6 +41,9 @@ type Tenant struct {
 
 	// Unscoped gives the application its roles in Exchange without a management scope, so that it opens Colleague's inbox.
 	Unscoped atomic.Bool
+
+	// FillsPages makes delta queries list as many entries on a page as the client prefers, and not six.
+	FillsPages atomic.Bool
 
 	// Issues, if set, grants ServiceHealth.Read.All, and is the JSON of the tenant's list of service health issues.
 	Issues atomic.Pointer[string]
@@ -335,7 +338,7 @@ func (t *Tenant) listChanges(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	page := []map[string]any{}
-	for ; next < len(t.changes) && len(page) < pageSize; next++ {
+	for size := t.pageSize(r); next < len(t.changes) && len(page) < size; next++ {
 		switch c := t.changes[next]; {
 		case c.folder != folder:
 		case t.messages[c.id].mime != nil:
@@ -353,6 +356,15 @@ func (t *Tenant) listChanges(w http.ResponseWriter, r *http.Request) {
 		"value": page,
 		link:    fmt.Sprintf("https://%s%s?%s=%d-%d-%d", r.Host, r.URL.Path, parameter, epoch, next, began),
 	})
+}
+
+// pageSize returns how many entries the answer to a delta query lists.
+func (t *Tenant) pageSize(r *http.Request) int {
+	_, preferred, _ := strings.Cut(r.Header.Get("Prefer"), "odata.maxpagesize=")
+	if size, err := strconv.Atoi(preferred); err == nil && t.root.FillsPages.Load() {
+		return size
+	}
+	return smallPage
 }
 
 // ExpireLinks makes the tenant forget all delta queries.
