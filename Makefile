@@ -50,9 +50,10 @@ stories: ## play all stories of the decision with three seeds each, and a few tr
 
 # make stories checks the other promises, in the simulator.
 ONE_HICCUP = ^TestAHiccupDuringAnOutageChangesNothing$$/alone/holds/second-imap-30s/midway
+ONE_PACE = ^TestSlowProvidersChangeNothing$$/imap-alone/blocked/bounce-60s
 ONE_EDIT = ^TestNoEditKeepsAnythingOpen$$/staged-2/remove-other-domain
-promises: ## play a short day on a whole cluster for each of the promises 6, 7, 8 and 10, and outages with a hiccup and an edit; needs only Go
-	$(GO) test -vet=off -timeout 20m -run '^TestSavedDays$$/^promise-|$(ONE_HICCUP)|$(ONE_EDIT)' ./tests/cluster
+promises: ## play a short day on a whole cluster for each of the promises 6, 7, 8 and 10, and trouble with a hiccup, slow bounces and an edit; needs only Go
+	$(GO) test -vet=off -timeout 20m -run '^TestSavedDays$$/^promise-|$(ONE_HICCUP)|$(ONE_PACE)|$(ONE_EDIT)' ./tests/cluster
 
 # The packages with the most goroutines. The gate runs their tests here instead of in make test, so one
 # whose tests depend on the build tag race is left to make test.
