@@ -80,6 +80,16 @@ func (d *decider) hasUnconfirmedTrouble() bool {
 	})
 }
 
+// isSuppressing reports whether some trouble has no incident here only because of the flap suppression. Another
+// coordinator's ticket about it is then still true.
+func (d *decider) isSuppressing(subject api.Subject) bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+
+	p := d.providers[subject.Provider()]
+	return p != nil && p.machine.IsSuppressing(subject.Kind())
+}
+
 // skipRecordedEpochs keeps new incidents from taking the names of those that were copied from other histories.
 func (s *sweeper) skipRecordedEpochs() {
 	seen := map[api.Subject]bool{}
@@ -96,7 +106,7 @@ func (s *sweeper) resolveAbandoned(now time.Time, alerts []api.AlertID) {
 	open := s.cfg.Store.Incidents(0)
 	for _, alert := range alerts {
 		isOwn := func(in api.Incident) bool { return in.Subject == alert.Subject && in.Epoch <= alert.Epoch }
-		if !incident.IsKind(alert.Subject.Kind()) || slices.ContainsFunc(open, isOwn) {
+		if !incident.IsKind(alert.Subject.Kind()) || slices.ContainsFunc(open, isOwn) || s.decider.isSuppressing(alert.Subject) {
 			continue
 		}
 

@@ -25,6 +25,7 @@ package incident
 //
 //	in suspects  g gate (the default), m box, b both, d gate and the DNS, . nobody
 //	in route     x the route of post fails, o it fails at post's own servers, j it lands in junk, 2 both routes do
+//	in share     s its failing shares are slight; this line comes after that of the route
 //	in content   x content canaries fail, X and i as above, d one has failed, r the sender refuses them
 //	in box1      x that mailbox gets no mail, f it loses a part; box2 and box3 are the same
 //	in setup     w the direction has never worked, x it also fails
@@ -82,6 +83,7 @@ var detailMarks = map[string]string{
 	"":         ".kbovwd?-_xhuptsfl:XSLi",
 	"suspects": ".gmbd",
 	"route":    ".-xoj2",
+	"share":    ".s",
 	"content":  ".-xXidr",
 	"box1":     ".-xf",
 	"box2":     ".-xf",

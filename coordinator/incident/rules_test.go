@@ -168,6 +168,8 @@ func (w *world) answer(topic string) any {
 		return m.deliveryFacts(m.Current().OnFurtherAlerts)
 	case "setup":
 		return m.setupFaults(m.result.Verdicts)
+	case "suppressing":
+		return m.IsSuppressing(api.SubjectRoute)
 	case "spots":
 		return m.ListBlindSpots()
 	case "untestable":
@@ -182,10 +184,11 @@ func (w *world) answer(topic string) any {
 		DueLevel                             api.Level
 		Suspects                             []roster.Provider
 		IsDown, LacksEvidence, HasBlindAlert bool
+		WorksAsUsual                         bool
 	}
 	name := nameService(topic)
 	s.State, _ = m.ServiceState(name)
-	s.DueLevel = m.DueLevel(name)
+	s.DueLevel, s.WorksAsUsual = m.DueLevel(name), m.WorksAsUsual(name)
 	_, s.LacksEvidence = m.LacksEvidence(name)
 	s.Suspects, s.IsDown, s.HasBlindAlert = m.Suspects(name), m.IsDown(name), m.HasBlindAlert(name)
 	return s

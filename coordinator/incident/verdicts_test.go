@@ -280,6 +280,14 @@ func (f *flow) addDetail(v *verdict.Verdict, detail string, s span) {
 			found.Cause.Reason = vote.Junked
 		}
 		v.ByRoute = append(v.ByRoute, verdict.Share{Finding: found, Failed: 1, IsOutsiders: s.mark == 'o'})
+	case detail == "share":
+		if v.Share != nil {
+			v.Share = new(*v.Share)
+			v.Share.IsSlight = true
+		}
+		for i := range v.ByRoute {
+			v.ByRoute[i].IsSlight = true
+		}
 	case detail == "own":
 		f.addOwn(&v.Own, s)
 	case detail == "content":

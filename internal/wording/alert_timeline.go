@@ -29,19 +29,20 @@ func (t DeliveryTrouble) TimelineLine(event api.EventKind, before []MailFault, n
 	headline := onlyIf(len(faults) > 0, faults.headline()+".")
 	waiting := onlyIf(t.AlertAfter > 0,
 		"No alert is sent unless it lasts "+duration.Format(t.AlertAfter, duration.Words)+".")
+	suppressed := onlyIf(t.IsSuppressed && t.Level == api.LevelDegraded, NeedsNoTicket)
 
 	switch event {
 	case api.EventOpened:
 		if len(faults) == 0 {
 			return Capitalize(t.All.String()) + " was interrupted."
 		}
-		return paragraphOf(faults.whereItStops(), paragraphOf(faults.evidence()...), waiting)
+		return paragraphOf(faults.whereItStops(), paragraphOf(faults.evidence()...), waiting, suppressed)
 	case api.EventLasting:
 		return paragraphOf(t.addedUp(), t.changesSince(before))
 	case api.EventRaised:
 		return paragraphOf("This is now an outage.", headline, waiting)
 	case api.EventLowered:
-		return paragraphOf("This is no longer an outage.", headline)
+		return paragraphOf("This is no longer an outage.", headline, suppressed)
 	case api.EventEased:
 		return paragraphOf(onlyIf(news.Eased != nil, "The alert is no longer about "+news.Eased.String()+"."), headline)
 	case api.EventNamed:
@@ -57,7 +58,7 @@ func (t DeliveryTrouble) TimelineLine(event api.EventKind, before []MailFault, n
 		}
 		return paragraphOf(Capitalize(t.remaining().allMail())+" is working again.", t.departures())
 	case api.EventClosed:
-		return paragraphOf(t.closing(), mayFlowAgain(t.Untried))
+		return paragraphOf(t.closing(), mayFlowAgain(t.Untried), onlyIf(t.IsSuppressed && t.WasSlight, NeedsNoTicket))
 	}
 
 	if news.Stopped != nil {
