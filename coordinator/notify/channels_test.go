@@ -32,7 +32,7 @@ import (
 	"mailquorum/tests/fake/testnet"
 )
 
-// sampleEvents returns an alert, its update and its resolve, a ticket, and a test alert.
+// sampleEvents returns an alert, its copy, its update and its resolve, a ticket, and a test alert.
 func sampleEvents() []notify.Event {
 	onset := time.Date(2026, 12, 26, 7, 29, 11, 0, time.UTC)
 	gateway := roster.Provider{Kind: roster.Gateway, Name: "mimecast"}
@@ -78,6 +78,10 @@ func sampleEvents() []notify.Event {
 		})
 	}
 
+	second := alert
+	second.IsCopy = true
+	second.Body = append([]string{wording.SentAgain("ann")}, alert.Body...)
+
 	trouble.Faults = append(trouble.Faults, outbound)
 	update := event("delivery/mimecast", "outage", notify.Critical, trouble.Alert())
 	update.Earlier = []notify.Event{alert}
@@ -90,7 +94,7 @@ func sampleEvents() []notify.Event {
 
 	test, _ := wording.TestAlert(trouble.All, "eu-west", "ann", trouble.Now)
 	return []notify.Event{
-		alert, update, resolve,
+		alert, second, update, resolve,
 		event("no-vote/ap-south", "no-vote", notify.Warning, wording.HostSilent("ap-south", "connection refused", 2)),
 		event("test/mimecast", "outage", notify.Critical, test),
 	}
@@ -139,6 +143,9 @@ func TestHowEachChannelShowsAMessage(t *testing.T) {
 		t.Run(d.Name(), func(t *testing.T) {
 			got.Reset()
 			for _, e := range sampleEvents() {
+				if _, merges := d.(notify.Deduplicator); merges && e.IsCopy {
+					continue
+				}
 				if err := d.Send(t.Context(), e); err != nil {
 					t.Fatalf("sending the %s of %s: %v", e.Action, e.Alert.Key(), err)
 				}

@@ -122,6 +122,10 @@ type Event struct {
 	// The pipeline fills it in for Config.Needed.
 	IsOpenThere bool `json:"-"`
 
+	// IsCopy is set if another coordinator says that it has sent this trigger, and the destination would show both.
+	// That may be a lie, so a copy is complete. The pipeline fills it in.
+	IsCopy bool `json:"-"`
+
 	// FirstSummary is the summary with which the alert was opened at the destination, by whichever coordinator.
 	// The pipeline fills it in.
 	FirstSummary string `json:"-"`
@@ -160,6 +164,10 @@ func (e Event) Heading() string {
 	switch {
 	case e.Title == "":
 		return e.Source + ": " + e.Status()
+	case e.IsCopy && e.isUpdate():
+		return e.Title + " (update, repeated by a second host)"
+	case e.IsCopy:
+		return e.Title + " (repeated by a second host)"
 	case e.isUpdate():
 		return e.Title + " (update)"
 	}

@@ -296,6 +296,10 @@ func TestAMessageIsRepeatedOnceAndLater(t *testing.T) {
 				}
 				sleep(time.Hour)
 				want(t, "messages in the chat room after the close", len(chat.got), x.triggers+1)
+				for i, e := range chat.got {
+					followsReceipt := e.Action == store.Trigger && (i > 0 || x.lies)
+					want(t, "IsCopy of a "+string(e.Action), e.IsCopy, followsReceipt)
+				}
 				cancel()
 				sleep(time.Minute)
 			})

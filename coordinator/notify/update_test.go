@@ -208,3 +208,8 @@ func TestTheFirstSummaryOutlivesItsSender(t *testing.T) {
 		}
 	})
 }
+
+func TestTheCopyOfAnUpdateSaysBoth(t *testing.T) {
+	e := notify.Event{Action: store.Trigger, Title: "Outage: mx", Earlier: []notify.Event{{}}, IsCopy: true}
+	want(t, "the heading", e.Heading(), "Outage: mx (update, repeated by a second host)")
+}

@@ -252,6 +252,14 @@ func SentLate(age time.Duration) string {
 	return fmt.Sprintf("This was first raised %s ago, and is still open.", duration.Format(age, duration.Words))
 }
 
+// SentAgain begins the details of a second host's copy. acknowledgedBy may be empty. It does not say that the first
+// message has arrived, because a stolen host may have lied about that.
+func SentAgain(acknowledgedBy string) string {
+	return paragraphOf(
+		onlyIf(acknowledgedBy != "", squeeze(acknowledgedBy, MaxLead)+" has acknowledged this alert."),
+		"A second host sends this in case the first host's message did not arrive.")
+}
+
 // RunbookSection returns the heading of the runbook's section on a class of alerts or tickets, in lower case. Most
 // sections are named after their class.
 func RunbookSection(class string) string {

@@ -100,7 +100,11 @@ func compose(now time.Time, from, to string, e notify.Event) []byte {
 
 // subject returns the status and the summary. Its 160 characters stay within the 998 bytes of a line in usual text.
 func subject(e notify.Event) string {
-	return fmt.Sprintf("[mailquorum %s] %s: %.160s", e.Alert.Cluster, e.Status(), e.Summary)
+	status := e.Status()
+	if e.IsCopy {
+		status = "repeated, " + status
+	}
+	return fmt.Sprintf("[mailquorum %s] %s: %.160s", e.Alert.Cluster, status, e.Summary)
 }
 
 func body(e notify.Event) string {
