@@ -21,6 +21,9 @@ func Parse(path string, text []byte) (*File, error) {
 	if d.decode(f) {
 		checker{d, f}.checkFile()
 	}
+	for _, path := range d.unquoted {
+		d.errorf(path, needsQuotes) // unless a check has refused the value itself
+	}
 
 	if len(d.problems) > 0 {
 		return nil, d.annotate(d.problems) // without warnings, which may only follow from the errors

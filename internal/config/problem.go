@@ -71,6 +71,7 @@ type document struct {
 	positions map[string]position // of each path in the file
 	failed    map[string]bool     // paths with an error
 	hidden    []position          // excerpts end here, because a secret may follow
+	unquoted  []string            // paths that need text, but have a boolean or a number
 
 	problems Problems
 	warnings Problems

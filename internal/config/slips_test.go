@@ -75,3 +75,30 @@ providers:
 		t.Errorf("got:\n%s\nwant:\n%s", strings.Join(got, "\n"), strings.Join(want, "\n"))
 	}
 }
+
+// Quotes would only lead to the next error, so the first one lists the values.
+func TestABooleanOrNumberIsToldTheAllowedValues(t *testing.T) {
+	account := func(fields string) string {
+		return strings.Replace(fileWithoutSlips, "inside: {", "inside: {"+fields+", ", 1)
+	}
+	for text, want := range map[string]string{
+		account("smtp_tls: VALUE"):                                                  "implicit, starttls or",
+		account("imap_tls: VALUE"):                                                  "implicit, starttls or",
+		account("mechanism: VALUE"):                                                 "plain or login",
+		account("oauth: {method: VALUE}"):                                           "key, secret or browser",
+		fileWithoutSlips + "destinations: {room: {type: VALUE}}":                    "pagerduty",
+		fileWithoutSlips + "log: {level: VALUE}":                                    "debug, info, warn or error",
+		fileWithoutSlips + "log: {format: VALUE}":                                   "auto, text or json",
+		fileWithoutSlips + "providers: {mimecast: {sla: {like: VALUE}}}":            "plain, microsoft, google or mimecast",
+		fileWithoutSlips + "regions: {eu: {address: mon.example.net, jobs: VALUE}}": "agent, coordinator or both",
+	} {
+		for _, value := range []string{"true", "false", "465", "1.2"} {
+			text := strings.Replace(text, "VALUE", value, 1)
+			_, err := Parse(FileName, []byte(text))
+			problems, _ := err.(Problems)
+			if len(problems) != 1 || !strings.Contains(problems[0].Text, want) {
+				t.Errorf("%s\ngives %v\nwant one error with %q", text, err, want)
+			}
+		}
+	}
+}
