@@ -82,6 +82,11 @@ WARNING, 2 for CRITICAL and 3 for UNKNOWN.`,
 				return checkDomain(cmd, domain, output)
 			}
 
+			lacksFile := errors.Is(err, fs.ErrNotExist) && !cmd.Flags().Changed("config")
+			if err := validateNames(names, lacksFile); err != nil && !needsRoutes {
+				return err
+			}
+
 			run.deadline = deadline
 			if err == nil {
 				run.routes = expandDomains(cmd, run.node, names)

@@ -16,6 +16,7 @@ import (
 
 	"mailquorum/internal/config"
 	"mailquorum/internal/providers"
+	"mailquorum/internal/roster"
 	"mailquorum/probes"
 	"mailquorum/setup"
 )
@@ -81,6 +82,26 @@ func findNewDomain(cmd *cobra.Command, file string, n *config.Node, arguments []
 		return ""
 	}
 	return domain
+}
+
+// validateNames fails for arguments of check that cannot be routes, and are not usable as a domain either.
+func validateNames(names []string, lacksFile bool) error {
+	const notDomain = "%q is not a domain: expected the part after the @ of its addresses, " +
+		"as in `mailquorum check example.com`"
+	for _, name := range names {
+		switch {
+		case parseDomain(name) != "":
+		case !roster.ValidName(name):
+			return usageErrorf(notDomain, name)
+		case lacksFile:
+			return usageErrorf(notDomain+". This host has no configuration, so it has no routes to test", name)
+		}
+	}
+
+	if lacksFile && len(names) > 1 {
+		return usageErrorf("check one domain at a time")
+	}
+	return nil
 }
 
 // domainReport is what check finds out about a domain without an account.

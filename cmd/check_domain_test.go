@@ -81,6 +81,31 @@ func TestCheckTellsDomainsFromRoutes(t *testing.T) {
 	})
 }
 
+func TestCheckSaysWhatIsWrongWithADomain(t *testing.T) {
+	inCloud(t, func(c *cloud) {
+		wantNoDomain := func(arguments ...string) {
+			c.Helper()
+			for _, argument := range arguments {
+				output := c.want(exitUsage, "check "+argument, "is not a domain", "`mailquorum check example.com`")
+				c.wantAbsent(output, "mailquorum.yaml", "mailquorum init")
+			}
+		}
+		neverRoutes := []string{"https://example.com", "example.com/", "example.com:25", "ann@example", "example,com"}
+
+		wantNoDomain(neverRoutes...)
+		wantNoDomain("example", "192.0.2.1", "example.com example")
+		c.want(exitUsage, "check example.com example.org", "one domain at a time")
+		c.want(exitUsage, "check example.com-inbound", "no configuration, so it has no routes")
+		c.want(exitFailure, "check", "mailquorum init")
+		c.want(exitFailure, "check example --config missing.yaml", "missing.yaml")
+
+		c.write(c.file, "accounts: {inside: {username: canary@fastmail.com}}\ndomains: {fastmail.com: {account: inside}}\n")
+		c.write("secrets/inside", testPassword)
+		wantNoDomain(neverRoutes...)
+		c.want(exitUsage, "check fastmail", "there is no route", "fastmail.com-internal")
+	})
+}
+
 func TestANameThatDoesNotResolvePointsToTheResolver(t *testing.T) {
 	unresolved := serverReport{Host: "smtp.postmarkapp.com", Ports: []portReport{{Port: "587", err: &net.DNSError{IsNotFound: true}}}}
 	reached := serverReport{Host: "mail.example.com", Ports: []portReport{{Port: "465", Open: true}}}
