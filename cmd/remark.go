@@ -58,7 +58,7 @@ func (s *remarkClient) sendRemark(cmd *cobra.Command, r api.Remark, done func(ap
 			"Warning: this has taken effect, but the host cannot write it to its disk yet. "+
 				"It keeps trying. Check the disk before you restart the host.")
 	case err != nil:
-		return err
+		return s.noIncident(cmd.Context(), r.Incident, err)
 	}
 
 	_, err = fmt.Fprintln(cmd.OutOrStdout(), replaceUnprintable(done(out)))

@@ -20,6 +20,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/cobra/doc"
 
+	"mailquorum/internal/api"
 	"mailquorum/tests/fake/testnet"
 )
 
@@ -64,6 +65,11 @@ func TestScript(t *testing.T) {
 		mux.HandleFunc("POST /api/v1/remarks", func(w http.ResponseWriter, r *http.Request) {
 			var remark json.RawMessage
 			json.NewDecoder(r.Body).Decode(&remark)
+			if strings.Contains(string(remark), "delivery/acme/9") {
+				w.WriteHeader(http.StatusNotFound)
+				json.NewEncoder(w).Encode(map[string]string{"error": api.ErrNoIncident.Error()})
+				return
+			}
 			if strings.Contains(string(remark), "the disk is full") {
 				w.WriteHeader(http.StatusAccepted)
 			}

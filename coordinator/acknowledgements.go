@@ -16,7 +16,7 @@ func (c *Coordinator) acknowledge(r api.Remark) (api.Remark, error) {
 	case r.Incident == "":
 		return r, fmt.Errorf("%w: expected the incident whose alert is to be acknowledged", api.ErrInvalid)
 	case !ok:
-		return r, fmt.Errorf("%w: `mailquorum incidents` lists their IDs, such as delivery/mimecast/3", api.ErrNoIncident)
+		return r, fmt.Errorf("%w: `mailquorum incidents` lists their IDs", api.ErrNoIncident)
 	case !in.Closed.IsZero():
 		return r, fmt.Errorf("%w: %s has closed, so it has no open alert to acknowledge. "+
 			"`mailquorum status` lists the open incidents", api.ErrInvalid, in.ID)
