@@ -219,6 +219,7 @@ func judge(owed []api.SLA) wording.SLAStanding {
 			IsMissed:  worst.Verdict == string(sla.Broken),
 			IsRunning: isRunning(worst),
 			Credit:    worst.Due,
+			NoCredits: worst.NoCredits,
 			Down:      worst.Down,
 			Inferred:  worst.Inferred,
 			Shared:    worst.Shared,

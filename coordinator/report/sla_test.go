@@ -331,3 +331,18 @@ func TestNoTermIsPrintedTwice(t *testing.T) {
 		}
 	}
 }
+
+func TestACreditThatIsNotSetIsNotUnclear(t *testing.T) {
+	a := api.SLA{
+		Domain: "example.com", Service: "in", Direction: "inbound", Provider: "acme",
+		Minutes: 1000, Up: 100, Unknown: 900, Promise: 99.9, Verdict: "undetermined", NoCredits: true,
+	}
+	other := a
+	other.Domain, other.Service, other.NoCredits = "example.org", "other", false
+
+	alone := markdownOf(NewSLAReport(may, []api.SLA{a}))
+	wantTexts(t, "the report of one domain", alone, "Not set", "| Unclear | not set |")
+	wantNoTexts(t, "the report of one domain", alone, "| unclear |")
+	wantTexts(t, "the report of two domains", markdownOf(NewSLAReport(may, []api.SLA{a, other})),
+		"| Unclear | not set for Acme |", "| Unclear | unclear |")
+}

@@ -111,6 +111,7 @@ type SLAMonth struct {
 	IsMet, IsMissed bool
 	IsRunning       bool   // the month is not over
 	Credit          string // that may be due; "": none
+	NoCredits       bool   // the file sets none for this provider
 	Down, Inferred  int    // the minutes of downtime, and the part of them that is inferred
 	Shared          int    // the further minutes for which the provider is one of several suspects
 	Budget          int    // the minutes of downtime that the target allows in the whole month
@@ -138,6 +139,11 @@ func (s SLAStanding) isMissed() bool {
 // IsUnclear reports whether the target of some month was neither met nor missed.
 func (s SLAStanding) IsUnclear() bool {
 	return slices.ContainsFunc(s.Months, func(m SLAMonth) bool { return !m.IsMet && !m.IsMissed })
+}
+
+// isCreditUnclear is IsUnclear for the months in which a miss could have earned a credit.
+func (s SLAStanding) isCreditUnclear() bool {
+	return slices.ContainsFunc(s.Months, func(m SLAMonth) bool { return !m.IsMet && !m.IsMissed && !m.NoCredits })
 }
 
 // Met answers "SLA met?". It is empty without a target.
@@ -191,8 +197,10 @@ func (s SLAStanding) Credit() string {
 		return ""
 	case len(due) == 0 && s.isMissed():
 		return "see the contract" + s.inferredNote()
-	case len(due) == 0 && s.IsUnclear():
+	case len(due) == 0 && s.isCreditUnclear():
 		return "unclear"
+	case len(due) == 0 && s.IsUnclear():
+		return "not set"
 	case len(due) == 0:
 		return "none"
 	case len(due) > 1:
@@ -290,8 +298,10 @@ func (all SLAStandings) Credits() string {
 		return strings.Join(due, "; ")
 	case slices.ContainsFunc(all, SLAStanding.isMissed):
 		return "see the contract"
-	case all.HasUnclear():
+	case slices.ContainsFunc(all, SLAStanding.isCreditUnclear):
 		return "unclear"
+	case all.HasUnclear():
+		return "not set for " + And(all.describeEach(SLAStanding.IsUnclear, SLAStanding.name))
 	}
 	return onlyIf(slices.ContainsFunc(all, SLAStanding.hasTarget), "none")
 }
@@ -305,8 +315,11 @@ func (all SLAStandings) CreditFigure() (answer, providers string) {
 	if slices.ContainsFunc(all, SLAStanding.isMissed) {
 		return "Unknown", all.Credits()
 	}
-	if all.HasUnclear() {
+	if slices.ContainsFunc(all, SLAStanding.isCreditUnclear) {
 		return "Unclear", ""
+	}
+	if unset := all.describeEach(SLAStanding.IsUnclear, SLAStanding.name); unset != nil {
+		return "Not set", "for " + And(unset)
 	}
 	return "None", ""
 }

@@ -163,3 +163,16 @@ func TestACertainCreditNeverShrinksWhileMailWorks(t *testing.T) {
 		}
 	})
 }
+
+func TestAnAccountSaysThatItsPromiseHasNoCredits(t *testing.T) {
+	preset, _ := sla.FindPreset("microsoft")
+	bare := sla.PlainRule()
+	bare.Promise = 99.9
+
+	spans := []downtime.Span{{From: atMinute(0), To: atMinute(60), State: downtime.Unknown}}
+	for name, rule := range map[string]sla.Rule{"preset": preset, "bare": bare, "no promise": sla.PlainRule()} {
+		if a := evaluateSpans(t, Log{termsUnder(0, "acme", rule)}, spans, 120); a.NoCredits != (name == "bare") {
+			t.Errorf("%s: NoCredits = %t", name, a.NoCredits)
+		}
+	}
+}
