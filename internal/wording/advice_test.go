@@ -3,25 +3,57 @@ package wording
 import (
 	"strings"
 	"testing"
+	"time"
 
+	"mailquorum/internal/api"
 	"mailquorum/internal/decision/verdict"
 	"mailquorum/internal/decision/vote"
 	"mailquorum/internal/roster"
 	"mailquorum/probes"
 )
 
-func TestAnAlertSaysOnceWhomToCall(t *testing.T) {
-	gateway := roster.Provider{Kind: roster.Gateway, Name: "gateway.test"}
-	fault := func(d roster.Direction, other roster.Provider) MailFault {
-		return MailFault{MailFlow: MailFlow{"example.com", d}, CallFirst: gateway, Suspects: []roster.Provider{gateway, other}}
+func TestAnAlertGivesEachFactOnce(t *testing.T) {
+	gateway, mailbox := roster.Provider{Kind: roster.Gateway, Name: "gateway.test"}, roster.Provider{Kind: roster.Mailbox, Name: "tenant.test"}
+	relay := roster.Provider{Kind: roster.Outside, Name: "relay.test"}
+	now := time.Date(2027, 1, 4, 9, 3, 0, 0, time.UTC)
+	in := MailFault{
+		MailFlow: MailFlow{"example.com", roster.Inbound}, Level: api.LevelOutage, Condition: verdict.Stuck,
+		Cause: vote.Vote{Reason: vote.Overdue}, IsBlocked: true, BlockedFor: 2 * time.Minute,
+		CallFirst: gateway, Suspects: []roster.Provider{gateway, mailbox}, Regions: []string{"a", "b", "c"}, AllRegions: 3,
 	}
-	text := strings.Join(DeliveryTrouble{}.advice(mailFaults{
-		fault(roster.Inbound, roster.Provider{Kind: roster.Outside, Name: "relay.test"}),
-		fault(roster.Outbound, roster.Provider{Kind: roster.Mailbox, Name: "tenant.test"}),
-	}), "\n")
+	refuse := func(f *MailFault) {
+		f.Condition, f.Cause = verdict.Refused, vote.Vote{Reason: vote.BouncedBack, Code: 550, Reply: "550 no"}
+	}
 
-	if strings.Count(text, "Call gateway.test first") != 1 || !strings.Contains(text, "relay.test or tenant.test") {
-		t.Error(text)
+	for name, c := range map[string]struct {
+		change func(in, out *MailFault)
+		once   []string
+	}{
+		"a plain stop":  {func(_, _ *MailFault) {}, []string{"stuck", "09:00", "tenant.test", "3 of 3", "quarantine"}},
+		"a refusal":     {func(in, out *MailFault) { refuse(in); refuse(out) }, []string{"refused", "09:00", "bounce", "550 no"}},
+		"another route": {func(in, _ *MailFault) { in.Suspects = []roster.Provider{relay, gateway} }, []string{"relay.test", "tenant.test"}},
+		"two symptoms": {
+			func(_, out *MailFault) { refuse(out) },
+			[]string{"Inbound mail of example.com is stuck.", "Outbound mail of example.com is refused", "550 no", "tenant.test"},
+		},
+		"more domains than a summary names": {
+			func(in, out *MailFault) { out.Domain, out.Inferred = "example.net", []string{"example.org"} },
+			[]string{"stuck", "09:00", "example.com and example.net", "(2 confirmed)"},
+		},
+	} {
+		in, out := in, in
+		out.Direction = roster.Outbound
+		c.change(&in, &out)
+		text := DeliveryTrouble{
+			Incident: "delivery/gateway/1", Faults: []MailFault{in, out}, Working: []roster.Direction{roster.Internal},
+			IsMXUnchanged: true, Now: now, Onset: now.Add(-3 * time.Minute),
+		}.Alert().String()
+
+		for _, fact := range append(c.once, "Call gateway.test first", "queue and logs", "Internal mail works", "report support") {
+			if n := strings.Count(text, fact); n != 1 {
+				t.Errorf("%s: %q is said %d times:\n%s", name, fact, n, text)
+			}
+		}
 	}
 }
 
@@ -47,7 +79,7 @@ func TestOnlyMissingMailMayBeInTheQuarantine(t *testing.T) {
 		out := in
 		out.Direction = roster.Outbound
 
-		text := strings.Join(DeliveryTrouble{}.advice(mailFaults{in, out}), "\n")
+		text := mailFaults{in, out}.whyToCall()
 		if got := strings.Count(text, "quarantine"); got != c.want {
 			t.Errorf("%s: the quarantine is named %d times, want %d: %s", name, got, c.want, text)
 		}

@@ -71,9 +71,13 @@ func (f MailFault) predicate() string {
 	return predicate(f.Condition, false)
 }
 
-// explained is the predicate with its reason, where the server's reply does not give that.
+// explained is the predicate with its reason.
 func (f MailFault) explained() string {
-	var reason string
+	return f.predicate() + onlyIf(f.reason() != "", ": "+f.reason())
+}
+
+// reason is a clause that says why mail fails. It is empty if the server's reply says that.
+func (f MailFault) reason() (reason string) {
 	switch {
 	case !f.IsBlocked:
 	case f.Cause.RefusesLogin:
@@ -88,9 +92,9 @@ func (f MailFault) explained() string {
 	case f.Cause.Reason == vote.Unreachable:
 		reason = "the server cannot be reached"
 	case f.Cause.Reason == vote.BouncedBack:
-		reason = "it comes back as a bounce"
+		reason = "the test messages bounce"
 	}
-	return f.predicate() + onlyIf(reason != "", ": "+reason)
+	return reason
 }
 
 // observed returns clauses about what the test messages show.
@@ -249,13 +253,29 @@ func (faults mailFaults) countDomains() (affected, confirmed int) {
 // evidence has a paragraph for each thing that happens to the mail, with the regions that see it.
 func (faults mailFaults) evidence() (paragraphs []string) {
 	for _, group := range faults.groupBy(MailFault.explained) {
-		sentences := []string{Capitalize(group.flows().String()) + " " + group[0].explained() + "."}
-		for _, clause := range group[0].observed() {
-			sentences = append(sentences, Capitalize(clause)+".")
-		}
-		paragraphs = append(paragraphs, paragraphOf(append(sentences, group.confirmation())...))
+		lead := Capitalize(group.flows().String()) + " " + group[0].explained() + "."
+		paragraphs = append(paragraphs, paragraphOf(lead, group.observations()))
 	}
 	return paragraphs
+}
+
+// evidenceAfter is the evidence of faults that are all alike, for a reader who knows from a summary what happens to the
+// mail. It names that mail only if the summary has had no room for it.
+func (faults mailFaults) evidenceAfter(summary string) string {
+	flows := faults.flows()
+	isUnnamed := func(name string) bool { return !strings.Contains(strings.ToLower(summary), strings.ToLower(name)) }
+	lacksNames := slices.ContainsFunc(slices.Concat(flows.domains(), flows.directions()), isUnnamed)
+	return paragraphOf(onlyIf(lacksNames, "This was seen for "+flows.String()+"."),
+		asSentence(faults[0].reason()), faults.observations())
+}
+
+// observations says what the test messages show of faults that are all alike, and which regions see that.
+func (faults mailFaults) observations() string {
+	var sentences []string
+	for _, clause := range faults[0].observed() {
+		sentences = append(sentences, Capitalize(clause)+".")
+	}
+	return paragraphOf(append(sentences, faults.confirmation())...)
 }
 
 // confirmation says which regions see the faults, and on which routes. It names apart those that have another symptom.
@@ -331,6 +351,19 @@ func (faults mailFaults) headline() string {
 // whereItStops is the headline with its full stop, or "" if it names no suspect and so adds nothing to the evidence.
 func (faults mailFaults) whereItStops() string {
 	return onlyIf(slices.ContainsFunc(faults, func(f MailFault) bool { return f.Suspects != nil }), faults.headline()+".")
+}
+
+// whereTheFaultIs names the suspects in an alert. It is whereItStops, unless one short sentence says the same: all the
+// faults have the same suspects, and the alert gives their extent elsewhere. isAllInLead says that its summary does.
+func (faults mailFaults) whereTheFaultIs(isAllInLead bool) string {
+	needsHeadline := func(f MailFault) bool {
+		hasExtent := f.StuckMailboxes != nil || f.Inferred != nil && !isAllInLead
+		return hasExtent || f.Cause.IsUnauthenticated || f.Suspects == nil || !slices.Equal(f.Suspects, faults[0].Suspects)
+	}
+	if slices.ContainsFunc(faults, needsHeadline) {
+		return faults.whereItStops()
+	}
+	return "The fault is " + faults.place() + "."
 }
 
 // predicate says what happens to the mail of all the faults: "is stuck", or "is stuck or refused".

@@ -43,8 +43,13 @@ func newNotification(title string, leads []string, details ...string) Notificati
 		lead = leads[i]
 	}
 
-	details = slices.DeleteFunc(slices.Clone(details), func(paragraph string) bool { return paragraph == "" })
-	return Notification{Title: squeeze(title, MaxLead), Summary: squeeze(lead, MaxLead), Details: details}
+	return Notification{Title: squeeze(title, MaxLead), Summary: squeeze(lead, MaxLead)}.withDetails(details...)
+}
+
+// withDetails appends those of the paragraphs that are not empty.
+func (n Notification) withDetails(paragraphs ...string) Notification {
+	n.Details = slices.DeleteFunc(slices.Concat(n.Details, paragraphs), func(p string) bool { return p == "" })
+	return n
 }
 
 // adding appends a sentence to the summary if there is room. If not, the details begin with it.

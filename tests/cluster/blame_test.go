@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"mailquorum/internal/api"
+	"mailquorum/internal/testing/alerttext"
 	"mailquorum/internal/wording"
 	"mailquorum/tests/fake/mailsim"
 )
@@ -87,11 +88,12 @@ const (
 	outboundStops = "Mail from example.test stops at "
 	bothStop      = "Mail to and from example.test stops at "
 	allStop       = "Mail to, from and within example.test stops at "
-	tenantGone    = "Mail to and within example.test cannot be read at tenant.test. Mail from example.test stops at tenant.test."
 	atHandover    = "Acme, or where tenant.test takes it over."
 	outsideTicket = "Trouble at outside-1.test: "
 	betweenTicket = "Trouble between outside-1.test and Acme: "
 )
+
+var tenantGone = []string{allStop + "tenant.test.", "Inbound and internal mail of example.test cannot be read."}
 
 var gatewayRows = []row{
 	{name: "healthy", file: bypassFile, fault: func(*bubble) {}},
@@ -184,7 +186,7 @@ var allAtTenant = named{Inbound: tenant, Outbound: tenant, Internal: tenant}
 var tenantRows = []row{
 	{
 		name: "down", down: allAtTenant,
-		alert: []string{tenantGone},
+		alert: tenantGone,
 		fault: func(b *bubble) {
 			b.closeSMTP()
 			b.must(b.Tenant.SetIMAPDown(true))
@@ -192,7 +194,7 @@ var tenantRows = []row{
 	},
 	{
 		name: "drops all packets", fault: func(b *bubble) { b.Tenant.SetDown(true) }, down: allAtTenant,
-		alert: []string{tenantGone},
+		alert: tenantGone,
 	},
 	{name: "holds", fault: setTenant(mailsim.Hold), alert: []string{allStop + "tenant.test."}, down: allAtTenant},
 	{name: "SMTP down", fault: (*bubble).closeSMTP, alert: []string{allStop + "tenant.test."}, down: allAtTenant},
@@ -327,10 +329,6 @@ func (b *bubble) newsOf(severity string) (first, all []string) {
 	return first, all
 }
 
-// anyStop hides whether mail is stuck or refused, since the tables are about where it stops.
-var anyStop = strings.NewReplacer(" is stuck at ", " stops at ", " is refused at ", " stops at ",
-	" is stuck or refused at ", " stops at ", " is refused or stuck at ", " stops at ")
-
 func (r row) checkAlert(b *bubble) {
 	if r.alert == nil {
 		return
@@ -344,7 +342,7 @@ func (r row) checkAlert(b *bubble) {
 		return
 	}
 
-	alert := anyStop.Replace(texts[len(texts)-1])
+	alert := alerttext.WhereItStops(texts[len(texts)-1])
 	if !strings.Contains(alert, "\n"+r.alert[0]) || slices.ContainsFunc(r.alert, func(words string) bool { return !strings.Contains(alert, words) }) {
 		b.Errorf("the alert is %q, want %q", alert, r.alert)
 	}

@@ -85,7 +85,7 @@ func TestARecordThatWasChangedFirstStaysTheOnlySuspect(t *testing.T) {
 		}
 		b.wantOpenAlerts(true)
 		b.wantInRoom("Check the DNS records.", true)
-		b.wantInRoom("may also be with", false)
+		b.wantInRoom("cannot tell the suspects apart", false)
 	})
 }
 

@@ -62,7 +62,7 @@ func (b *bubble) awaitOutboundAlert(disturb func(*bubble)) string {
 	var text string
 	b.within(9*time.Minute-time.Since(began), "the alert", func() bool {
 		for _, call := range b.Pager.RecordedCalls()[earlier:] {
-			if payload := anyStop.Replace(string(call.Payload)); call.Effect == "opened" && strings.Contains(payload, outboundStops) {
+			if payload := string(call.Payload); call.Effect == "opened" && strings.Contains(payload, "outbound mail is") {
 				text = payload
 			}
 		}
@@ -106,7 +106,7 @@ func TestNoOutboundOutageIsExcusedWithoutEvidence(t *testing.T) {
 					b.awaitResolve()
 
 					x.before(b)
-					if alert := b.awaitOutboundAlert(x.during); !strings.Contains(alert, outboundStops+x.suspects) {
+					if alert := b.awaitOutboundAlert(x.during); !strings.Contains(alert, "The fault is at "+x.suspects) {
 						b.Errorf("the alert says %s, want the suspects %q", alert, x.suspects)
 					}
 					time.Sleep(4 * time.Minute) // a ticket about the port would be sent by now

@@ -61,7 +61,7 @@ func TestADeadServerBehindAnIMAPProxy(t *testing.T) {
 			time.Sleep(12 * time.Minute)
 			row{down: named{}, alert: []string{
 				"Mail to and within example.test cannot be read at tenant.test, or because of the test mailbox's own settings.",
-				"the mailbox server refuses logins", "replies NO " + proxyWords,
+				"The mailbox server refuses logins.", "replies NO " + proxyWords,
 			}}.checkAlert(b)
 
 			b.Tenant.RefuseIMAPLogins("", "")

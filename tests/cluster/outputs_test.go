@@ -55,7 +55,7 @@ func holdMail(t *testing.T, dir string) (views []view) {
 	}
 	time.Sleep(4 * time.Minute)
 	w.Tenant.Set(mailsim.Hold)
-	const fault = "Internal mail of example.test is stuck."
+	const fault = "example.test: internal mail is stuck"
 	if alert := awaitMessage(t, w, ""); !strings.Contains(alert, fault) {
 		t.Errorf("the alert says %q", alert)
 	}

@@ -5,6 +5,7 @@ package cluster
 import (
 	"os"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -61,6 +62,40 @@ func TestTheFirstSetupOfTheReadmeReportsAnOutage(t *testing.T) {
 		alerts, resolves := b.findPosts(alertMark), b.findPosts(resolveMark)
 		if len(alerts) != 1 || len(resolves) != 1 || !strings.Contains(alerts[0].Text, "Mimecast") {
 			b.Errorf("the room has %d alerts and %d resolves, want one of each, and Mimecast named", len(alerts), len(resolves))
+		}
+	})
+}
+
+// The README quotes the whole alert of its setup with three regions, one paragraph for each line. Only the times may differ.
+func TestTheAlertOfTheReadme(t *testing.T) {
+	readme, err := os.ReadFile("../../README.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	var quoted []string
+	for _, line := range regexp.MustCompile(`(?m)^> (.+(?:\n> .+)*)`).FindAllStringSubmatch(string(readme), -1) {
+		quoted = append(quoted, strings.Trim(strings.ReplaceAll(line[1], "\n> ", " "), "*"))
+	}
+	if words := len(strings.Fields(strings.Join(quoted, " "))); words >= 90 {
+		t.Errorf("the alert of a plain stop has %d words", words)
+	}
+
+	// The first message may lack a direction or a region, which a later one then has.
+	varying := regexp.MustCompile(`\d\d:\d\d|\d+ minutes|^.*?: \*|( \((update|repeated).*\))?\*|\n(A second host sends|This was first raised|<).*`)
+	names := strings.NewReplacer(Domain, "example.com", "tenant.test", "example.com", "outside-1.test", "example.org")
+	isQuoted := func(message string) bool {
+		return varying.ReplaceAllString(strings.TrimSpace(names.Replace(message)), "") == varying.ReplaceAllString(strings.Join(quoted, "\n"), "")
+	}
+
+	file, _ := readFirstSetup(t)
+	file += File[strings.Index(File, "regions:"):]
+	inWorld(t, file, func(b *bubble) {
+		b.startUnproven(file)
+		time.Sleep(15 * time.Minute)
+		b.Gateway.Set(mailsim.Hold)
+		time.Sleep(15 * time.Minute)
+		if !slices.ContainsFunc(b.Room.Messages(), isQuoted) {
+			b.Errorf("the README quotes %q, but the room has got %q", quoted, b.Room.Messages())
 		}
 	})
 }

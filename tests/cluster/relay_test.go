@@ -99,7 +99,7 @@ var relayRows = []row{
 		alert: []string{inboundStops + dns + "."}, tickets: []string{"The MX records of example.test changed"},
 	},
 	{name: "the tenant holds", file: relayFile, fault: setTenant(mailsim.Hold), alert: []string{allStop + "tenant.test."}, down: allAtTenant},
-	{name: "the tenant is down", file: relayFile, fault: func(b *bubble) { b.Tenant.SetDown(true) }, alert: []string{tenantGone}, down: allAtTenant},
+	{name: "the tenant is down", file: relayFile, fault: func(b *bubble) { b.Tenant.SetDown(true) }, alert: tenantGone, down: allAtTenant},
 
 	{
 		name: "the relay is down", file: relayFile, lasts: blindLength, fault: stopRelay,

@@ -15,6 +15,7 @@ import (
 	"mailquorum/internal/config"
 	"mailquorum/internal/decision/vote"
 	"mailquorum/internal/roster"
+	"mailquorum/internal/testing/alerttext"
 	"mailquorum/internal/wording"
 )
 
@@ -377,15 +378,11 @@ func (l *lab) findNews(severity string) (texts []string) {
 	return texts
 }
 
-// anyStop hides whether mail is stuck or refused, since the tables are about where it stops.
-var anyStop = strings.NewReplacer(" is stuck at ", " stops at ", " is refused at ", " stops at ",
-	" is stuck or refused at ", " stops at ", " is refused or stuck at ", " stops at ")
-
 // awaitNews waits for a message of a severity that holds all these words.
 func (l *lab) awaitNews(severity string, words ...string) {
 	l.Helper()
 	within(l.T, patience, fmt.Sprintf("a %s message with %q", severity, words), func() string {
-		if !slices.ContainsFunc(l.findNews(severity), func(text string) bool { return findMissing(anyStop.Replace(text), words...) == "" }) {
+		if !slices.ContainsFunc(l.findNews(severity), func(text string) bool { return findMissing(alerttext.WhereItStops(text), words...) == "" }) {
 			return "none came"
 		}
 		return ""

@@ -127,7 +127,7 @@ func TestATenthBounces(t *testing.T) {
 	began := time.Now()
 	c.set("gateway", "set", "smtpd_sender_restrictions=permit_mynetworks,check_client_access randmap:{REJECT"+strings.Repeat(",DUNNO", 9)+"}")
 	within(t, 3*time.Hour, "a ticket about the gateway", func() string {
-		if tickets := strings.Join(c.findNews("warning"), "\n"); !strings.Contains(tickets, "Mail to customer.test is partly failing at "+gateway) {
+		if tickets := strings.Join(c.findNews("warning"), "\n"); findMissing(tickets, "inbound mail is partly failing", "The fault is at "+gateway) != "" {
 			return "none is among these: " + tickets
 		}
 		return ""

@@ -4,8 +4,6 @@ package scenario
 
 import (
 	"fmt"
-	"os"
-	"regexp"
 	"strings"
 	"testing"
 
@@ -51,26 +49,6 @@ func TestWhatThePersonOnCallReads(t *testing.T) {
 			}
 			golden.Check(t, name+".txt", "# "+strings.ReplaceAll(story, "\n", "\n# ")+"\n"+transcribe(r))
 		})
-	}
-}
-
-// The README quotes an alert, with one paragraph for each line. It may leave lines out.
-func TestTheAlertOfTheReadme(t *testing.T) {
-	s := parse(t, "readme", threeRegions+"domain example.com mimecast microsoft\n09:00-09:10 all:gateway hold\nuntil 09:05")
-	s.File.Providers = map[string]*config.Provider{"mimecast": {Support: "+1 555 0100, account C1234"}}
-	sent := transcribe(s.Run())
-
-	readme, err := os.ReadFile("../../README.md")
-	quoted := regexp.MustCompile(`(?m)^> (.+(?:\n> .+)*)`).FindAllStringSubmatch(string(readme), -1)
-	if err != nil || len(quoted) < 3 {
-		t.Fatalf("the README quotes %d lines of this alert (%v):%s", len(quoted), err, sent)
-	}
-
-	for _, line := range quoted {
-		text := strings.Trim(strings.ReplaceAll(line[1], "\n> ", " "), "*")
-		if !strings.Contains(sent, "  | "+text+"\n") {
-			t.Errorf("the README quotes %q, which is no line of the alert:%s", text, sent)
-		}
 	}
 }
 
