@@ -21,9 +21,8 @@ func (w *world) countOutcomes(outcome string) int {
 	return n
 }
 
-// Bug 8 of other probers: time-outs were observed into the latency histogram, and a
-// gauge kept its old value after a failure.
-func TestBug8AFailureShowsInItsOwnSeriesAlone(t *testing.T) {
+// A timeout must not be observed as a latency, and no gauge may keep its old value after a failure.
+func TestAFailureShowsInItsOwnSeriesAlone(t *testing.T) {
 	inWorld(t, nil, func(w *world) {
 		const latencies = `mailquorum_canary_latency_seconds_count{provider="provider",direction="none"}`
 		const up = "mailquorum_route_up{" + routeLabels + "}"

@@ -105,9 +105,8 @@ func TestAnyChangedCharacterIsForeign(t *testing.T) {
 	}
 }
 
-// Bug 6 of other probers: a mail recognised by the first eight digits of a UUID,
-// or by a number up to 1000.
-func TestBug6PartOfATagIsNoTag(t *testing.T) {
+// Only the whole tag identifies a mail. A few of its digits could be guessed, or match by chance.
+func TestPartOfATagIsNoTag(t *testing.T) {
 	id := NewID()
 	tag := testKey.Tag(id)
 	for _, text := range []string{id.String(), id.String()[:8], tag[:40], strings.Replace(tag, "-", "", 2)} {

@@ -98,8 +98,8 @@ func TestTheSameMailAfterARestart(t *testing.T) {
 	}
 }
 
-// Bugs of other probers, 9: lost mail forgotten, so that its arrival is never seen.
-func TestBug9LostMailThatArrivesIsLate(t *testing.T) {
+// Mail that was called lost is still looked for, so that its arrival is seen.
+func TestLostMailThatArrivesIsLate(t *testing.T) {
 	f, fl := accepted()
 	f.resolveOverdue(at(400), at(400), time.Time{}, box)
 	f.prune(at(3 * 86400))
@@ -180,8 +180,8 @@ func TestJunkIsDeliveredButMisplaced(t *testing.T) {
 	want(t, fl, probes.Junked)
 }
 
-// Bugs of other probers, 3: duplicates counted as late, or as errors.
-func TestBug3SecondCopyChangesNothingButTheCount(t *testing.T) {
+// A duplicate is neither late nor an error.
+func TestASecondCopyChangesNothingButTheCount(t *testing.T) {
 	f, fl := accepted()
 	f.recordSighting(fl, seen(at(5), 1, false))
 	if got := f.recordSighting(fl, seen(at(6), 1, false)); got != noChange {
@@ -196,8 +196,8 @@ func TestBug3SecondCopyChangesNothingButTheCount(t *testing.T) {
 	}
 }
 
-// Bugs of other probers, 1: a mail that is delivered but answered 451.
-func TestBug1AmbiguousIsFollowed(t *testing.T) {
+// A server may answer 451 after the message, and deliver it all the same.
+func TestAmbiguousMailIsStillLookedFor(t *testing.T) {
 	f := newTracker(300*time.Second, roster.TrackedFor)
 	arrives := f.add(probes.Canary{ID: probes.NewID(), Sent: at(0), Outcome: probes.Ambiguous, Stage: probes.StageData}, box)
 	never := f.add(probes.Canary{ID: probes.NewID(), Sent: at(0), Outcome: probes.Ambiguous, Stage: probes.StageData}, box)

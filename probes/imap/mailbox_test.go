@@ -459,9 +459,8 @@ func TestSharedMailboxWithoutASighting(t *testing.T) {
 	}
 }
 
-// Bug 11 of other probers: one IMAP error ends the probe, and counts against the provider. A
-// connection that worked and is cut is opened again, and does not count as a failure.
-func TestBug11ConnectionCut(t *testing.T) {
+// A connection that worked and is cut is opened again, and does not count against the provider.
+func TestACutConnectionIsOpenedAgain(t *testing.T) {
 	inWorld(t, func(w *world) {
 		w.start(nil)
 		w.after(time.Minute)

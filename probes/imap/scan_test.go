@@ -19,11 +19,9 @@ import (
 	"mailquorum/tests/fake/mailsim"
 )
 
-// Bug 7 of other probers: a clean-up that deletes every mail of yesterday, all unseen
-// mail, or another region's canaries. Three agents share a mailbox with people, who have 1,000 mails in it and get more,
-// and lose their connections now and then: each agent sees all of its canaries, once,
-// and nobody's mail is deleted by another.
-func TestBug7AgentsShareAMailbox(t *testing.T) {
+// Three agents share a mailbox with people, who have 1,000 mails in it and get more. The agents lose their connections
+// now and then. Each must see all of its canaries once, and delete no mail of the people or of another agent.
+func TestAgentsShareAMailbox(t *testing.T) {
 	inWorld(t, func(w *world) {
 		people := 1_000 // many batches; TestRestartFindsOldMail has the large mailbox
 		for i := range people {

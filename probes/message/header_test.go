@@ -82,3 +82,12 @@ func TestParseHeaderAgreesWithItsTwin(t *testing.T) {
 		}
 	})
 }
+
+func TestAMalformedLineHidesNoField(t *testing.T) {
+	for _, before := range []string{"A: 1\r\nno colon", " indented", "From a@example.com Mon Jan  4 10:00:00 2027"} {
+		header := ParseHeader([]byte(before + "\r\nMessage-ID: <x@example.com>\r\n\r\n"))
+		if got := header.get("message-id"); got != "<x@example.com>" {
+			t.Errorf("after %q, the Message-ID is %q", before, got)
+		}
+	}
+}

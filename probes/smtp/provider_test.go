@@ -218,9 +218,8 @@ func TestEachAddressGetsItsTurn(t *testing.T) {
 	})
 }
 
-// Bug 1 of other probers: a mail that is delivered but answered 451 deadlocks one
-// of them for ever. Here it is ambiguous at once, and the mail is found.
-func TestBug1DeliveredButAnswered451(t *testing.T) {
+// The submission ends at once, and the mail is found.
+func TestMailThatIsDeliveredButAnswered451IsAmbiguous(t *testing.T) {
 	for name, mode := range map[string]mailsim.Mode{"451": mailsim.DeferDelivered, "cut": mailsim.CutAfterData} {
 		t.Run(name, func(t *testing.T) {
 			inBubble(t, func(t *testing.T) {
@@ -243,9 +242,8 @@ func TestBug1DeliveredButAnswered451(t *testing.T) {
 	}
 }
 
-// Bug 2: a 550 at the end of DATA counted as sent; a connection lost after MAIL
-// FROM made one prober panic.
-func TestBug2RefusedAfterTheMessageIsNotSent(t *testing.T) {
+// Neither a 550 at the end of DATA nor a connection that is lost after MAIL FROM counts as sent.
+func TestRefusedAfterTheMessageIsNotSent(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		s := newSite(t)
 		s.p.Set(mailsim.RejectData)
@@ -268,9 +266,8 @@ func TestBug2RefusedAfterTheMessageIsNotSent(t *testing.T) {
 	})
 }
 
-// Bug 5: a login was reported as successful although the dial had failed, since
-// the prober looked for the word "login" in the error.
-func TestBug5FailedDialIsNoLogin(t *testing.T) {
+// The stage says how far a submission got, whatever words its error has.
+func TestAFailedDialIsNoLogin(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		s := newSite(t)
 		s.cfg.Dial = func(context.Context, string, string) (net.Conn, error) {
@@ -283,8 +280,8 @@ func TestBug5FailedDialIsNoLogin(t *testing.T) {
 	})
 }
 
-// Bug 8: time-outs were observed into the latency histogram.
-func TestBug8TimeOutIsNoLatency(t *testing.T) {
+// A stage that has timed out must not be observed in the latency histogram.
+func TestATimeoutIsNoLatency(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		s := newSite(t)
 		s.p.Set(mailsim.RcptDelay(time.Hour))

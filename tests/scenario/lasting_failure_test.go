@@ -4,10 +4,9 @@ package scenario
 
 import "testing"
 
-// Bug 12 of other probers: one region of three was red for an hour, and the uptime
-// 100 %; nothing was raised. Here it is a ticket that names the region.
-func TestBug12OneRegionsLastingFailureIsRaised(t *testing.T) {
-	s, err := Parse("bug12", `regions eu@aws us@gcp ap@azure
+// One region of three fails for an hour. That is no outage, but somebody must hear of it.
+func TestOneRegionsLastingFailureIsATicket(t *testing.T) {
+	s, err := Parse("one-region", `regions eu@aws us@gcp ap@azure
 route
 begin 09:30
 10:00-11:00 eu fail connect after 10s
