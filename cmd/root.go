@@ -287,7 +287,7 @@ func (v checkedValue) Set(s string) error {
 }
 
 // version is a variable so that deploy/package/build.sh can set it.
-var version = "0.9.1"
+var version = "0.9.2"
 
 // Version returns the release's number, as MAJOR.MINOR.PATCH.
 func Version() string { return version }
