@@ -24,6 +24,8 @@ const (
 	lossByRegion  = "Loss by region: not arrived in time or refused, share of 30 minutes"
 	regionViews   = "The verdict, and what each region sees"
 	overallTimes  = "Delivery time"
+	quorumFigure  = "Regions that see mail fail now"
+	quorumGraph   = "Regions that see mail fail, and how many must agree"
 	overallLoss   = "Loss: not arrived in time or refused, share of 30 minutes"
 )
 
@@ -332,5 +334,64 @@ func TestGrafanaWithManyDomains(t *testing.T) {
 	p.draw(overallTimes, view{"", calm.From, hold.To}).wantBroken("inbound", hold.To.Add(-10*time.Minute), hold.To)
 	if len(states.lines) > 9 {
 		t.Errorf("the timeline has %d rows, and room for 9: %v", len(states.lines), slices.Sorted(maps.Keys(states.lines)))
+	}
+}
+
+// TestGrafanaTellsAFlakyRegionFromAnOutage opens the overview while one region is refused, and again two minutes after
+// the alert about a gateway that holds all mail.
+func TestGrafanaTellsAFlakyRegionFromAnOutage(t *testing.T) {
+	for _, c := range []struct {
+		name   string
+		file   string
+		scrape time.Duration
+	}{
+		{"one domain", ReferenceFile, 15 * time.Second},
+		{"100 domains", CustomersFile(100), time.Minute},
+		{"a route with a quorum of one", ReferenceFile + "routes: {local: {from: inside, to: inside, regions: [eu-west]}}\n", time.Minute},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			var calm, flaky, hold api.Range
+			var alert time.Time
+			p := recordMetrics(t, c.file, c.scrape, nil, func(b *bubble) {
+				time.Sleep(5 * time.Minute)
+				calm = timed(func() { time.Sleep(10 * time.Minute) })
+				flaky = timed(func() {
+					b.Tenant.Set(mailsim.RcptReply("554 5.3.0 system failure"), b.Network.IP(b.Hosts["ap-south"].Name).String())
+					time.Sleep(20 * time.Minute)
+				})
+				b.must(b.Heal())
+				time.Sleep(10 * time.Minute)
+
+				b.wantNoAlert()
+				hold = timed(func() {
+					b.Gateway.Set(mailsim.Hold)
+					alert = b.awaitAlert(b.Pager, 1).Opened
+					time.Sleep(6 * time.Minute)
+				})
+			})
+			t.Logf("calm from %d, one region is refused from %d to %d, mail is held from %d, and the alert comes at %d",
+				calm.From.Unix(), flaky.From.Unix(), flaky.To.Unix(), hold.From.Unix(), alert.Unix())
+
+			// The dashboard opens with six hours.
+			open := func(title string, at time.Time) graph {
+				return p.draw(title, view{Inbound, at.Add(-6 * time.Hour), at})
+			}
+
+			regions := open(quorumGraph, flaky.To)
+			regions.wantConnected("no failure seen", calm.From, calm.To, 0, 0)
+			regions.wantConnected("too few for a quorum", flaky.To.Add(-5*time.Minute), flaky.To, 1, 1)
+
+			scraped, now := alert.Add(c.scrape), alert.Add(2*time.Minute)
+			regions = open(quorumGraph, now)
+			regions.wantConnected("number that must agree", calm.From, now, 2, 2)
+			regions.wantBroken("enough for a quorum", calm.From, hold.From)
+			regions.wantConnected("enough for a quorum", scraped, now, 2, 3)
+			regions.wantBroken("too few for a quorum", scraped, now)
+			regions.wantBroken("no failure seen", scraped, now)
+
+			p.wantFigure(quorumFigure, calm.To, "no failure seen", 0)
+			p.wantFigure(quorumFigure, flaky.To, "too few for a quorum", 1)
+			p.wantFigure(quorumFigure, now, "enough for a quorum", 3)
+		})
 	}
 }

@@ -311,6 +311,21 @@ func (g graph) wantBroken(line string, from, to time.Time) {
 	}
 }
 
+// wantFigure fails the test unless a panel of present values shows just this one at some time.
+func (p *prometheus) wantFigure(title string, at time.Time, name string, value float64) {
+	p.Helper()
+	shown := map[string]float64{}
+	for _, q := range p.findPanel(title).Targets {
+		for _, s := range p.query(p.interpolate(q.Expr, view{}), at, at, time.Second) {
+			shown[q.LegendFormat] = s.values[at.Unix()]
+		}
+	}
+
+	if want := map[string]float64{name: value}; !maps.Equal(shown, want) {
+		p.Errorf("at %s, %q shows %v, want %v", at.UTC().Format(time.Stamp), title, shown, want)
+	}
+}
+
 // readTable returns the overview's table at some time: the value in each column, by service.
 func (p *prometheus) readTable(at time.Time) map[string]map[string]float64 {
 	p.Helper()

@@ -29,6 +29,8 @@ func (s screen) with(changes screen) screen {
 
 const (
 	tablePanel          = "Each direction, the worst first"
+	quorumPanel         = "Regions that see mail fail, and how many must agree"
+	quorumNowPanel      = "Regions that see mail fail now"
 	viewsPanel          = "The verdict, and what each region sees"
 	lossPanel           = "Loss: not arrived in time or refused, share of 30 minutes"
 	regionalLossPanel   = "Loss by region: not arrived in time or refused, share of 30 minutes"
@@ -50,6 +52,8 @@ var healthyScreen = screen{
 	"Median, 24 hours":                 "time: some",
 	"95th percentile, 24 hours":        "time: some",
 	"Regions that can test":            "enough: 3",
+	quorumPanel:                        "no failure seen: 0; number that must agree: 2",
+	quorumNowPanel:                     "no failure seen: 0",
 	tablePanel:                         "{A,B,C,D,E,F,G,H,I}: -5 to 600",
 	"States":                           "mail: working",
 	"Suspects":                         "", // a single route has no providers
@@ -87,6 +91,8 @@ func TestDashboardsAndAlerts(t *testing.T) {
 
 	w.awaitRefusal("one region is refused", "554 5.3.0 system failure", []string{"agent3"}, healthyScreen.with(screen{
 		"Alerts":                  "MailquorumRegional mail: 1",
+		quorumPanel:               "too few for a quorum: 1; number that must agree: 2",
+		quorumNowPanel:            "too few for a quorum: 1",
 		"States":                  "mail: working: not from all regions",
 		viewsPanel:                "verdict: working: not from all regions; {eu-west,us-east}: working; ap-south: refused",
 		"Failing stage and reply": "ap-south mail: envelope 554 5.3.0: failing",
@@ -103,6 +109,8 @@ func TestDashboardsAndAlerts(t *testing.T) {
 		"Alerts":                      "MailquorumOutage mail: 1; MailquorumNotificationWaits: 1",
 		"Incidents":                   "(mail|none): 1",
 		"Directions that do not work": "failing: 1",
+		quorumPanel:                   "enough for a quorum: 2; number that must agree: 2",
+		quorumNowPanel:                "enough for a quorum: 2",
 		"States":                      "mail: stuck",
 		viewsPanel:                    "{verdict,eu-west,us-east}: stuck; ap-south: working",
 		"Failing stage and reply":     "{eu-west,us-east} mail: transit: failing",

@@ -26,6 +26,7 @@ func TestPushToVictoriaMetrics(t *testing.T) {
 	w.await("health", want.with(screen{
 		"Nodes by version":      ".+: 4",
 		"Regions that can test": "enough: 4",
+		quorumPanel:             "no failure seen: 0; number that must agree: 3",
 		"Mesh links":            "{eu-west,us-east,ap-south,sa-east}: 3",
 	}))
 }
