@@ -211,15 +211,22 @@ func newDeliveryTime(title, lines string, q query) *timeseries.PanelBuilder {
 	}).NoValue("No test message has arrived")
 }
 
-func newLoss(title, legend, expr string) *timeseries.PanelBuilder {
+// newLoss takes a sentence that says what its lines are. The lag is in the title, because few people open a description
+// during an outage.
+func newLoss(name, lines string, q query) *timeseries.PanelBuilder {
 	return newGraph(panel{
-		title: title,
+		title: fmt.Sprintf("%s (lags by 5 minutes or more): not arrived in time or refused, share of %d minutes",
+			name, lossMinutes),
 		description: fmt.Sprintf("The share of the scheduled test messages that were refused, or had not arrived by their "+
-			"deadline, in the %d minutes before each point. In a long time range a point covers more. They may still have "+
-			"arrived later. Trouble of the monitor's own does not count, so a line breaks while a region cannot test.",
-			lossMinutes),
+			"deadline, in the %[1]d minutes before each point. In a long time range a point covers more. They may still have "+
+			"arrived later. %[2]s\n\n"+
+			"The graph lags behind the alerts. It waits for the next scheduled message, which can take hours with many "+
+			"domains. Stuck mail then counts half a minute after its deadline, which is 5 minutes by default, and "+
+			"refused mail after half a minute. The line takes up to %[1]d minutes more to reach its full height.\n\n"+
+			"Trouble of the monitor's own does not count, so a line breaks while its regions cannot test.",
+			lossMinutes, lines),
 		unit: ratio, width: 12, height: 8,
-		queries: []query{{legend, expr}},
+		queries: []query{q},
 	}).Max(1).FillOpacity(8).NoValue("No test message has a result")
 }
 

@@ -36,8 +36,8 @@ func newService() *dashboard.DashboardBuilder {
 		WithPanel(newRegionViews()).
 		WithPanel(newDeliveryTime("Delivery time by region", "Each line is the mean over a region's routes.",
 			query{"{{region}}", "avg by (region) " + service.deliveryTimes()})).
-		WithPanel(newLoss("Loss by region: not arrived in time or refused, share of 30 minutes",
-			"{{region}}", service.loss("region"))).
+		WithPanel(newLoss("Loss by region", "The regions take turns, so their lines rise one after another.",
+			query{"{{region}}", service.loss("region")})).
 		WithPanel(newStages()).
 		WithPanel(newSuspects(service, 12, 7)).
 		WithPanel(newFailures()).

@@ -47,8 +47,13 @@ The severities are SEVERITIES.
 The uptime, the counts and the percentiles are the status page's. They may be 15 minutes old, and come with the second
 scrape after a start. Scrape at least once a minute. A gauge is absent while its value is not known.
 
-´mailquorum_canary_outcomes_total´ shows trouble when it happens. It counts a failure half a minute later, once the
-region has checked that the trouble is not its own. An ´overdue´ message is not counted again if it arrives.
+´mailquorum_canary_outcomes_total´ lags behind the alerts, because it counts only scheduled messages, and a stuck one
+only after its ´deadline´. Each failure then waits half a minute, while the region checks that the trouble is not its
+own. So by default, stuck mail shows five and a half minutes after the next scheduled message. With one domain and three
+regions, stuck inbound mail shows after about 7 minutes, and in every region after about 12. With many domains, a
+domain's next message may be hours away. An ´overdue´ message is not counted again if it arrives.
+
+To see trouble when the alerts do, compare ´mailquorum_failing_regions´ with ´mailquorum_quorum_regions´.
 
 ## All metrics
 

@@ -9,7 +9,6 @@ import (
 	"os"
 	"regexp"
 	"slices"
-	"strings"
 	"testing"
 	"time"
 
@@ -21,12 +20,12 @@ import (
 // Titles of panels.
 const (
 	timesByRegion = "Delivery time by region"
-	lossByRegion  = "Loss by region: not arrived in time or refused, share of 30 minutes"
+	lossByRegion  = "Loss by region (lags by 5 minutes or more): not arrived in time or refused, share of 30 minutes"
 	regionViews   = "The verdict, and what each region sees"
 	overallTimes  = "Delivery time"
 	quorumFigure  = "Regions that see mail fail now"
 	quorumGraph   = "Regions that see mail fail, and how many must agree"
-	overallLoss   = "Loss: not arrived in time or refused, share of 30 minutes"
+	overallLoss   = "Loss (lags by 5 minutes or more): not arrived in time or refused, share of 30 minutes"
 )
 
 // timed returns when a part of a story has begun and ended.
@@ -178,12 +177,10 @@ func TestGrafanaEveryTwoMinutes(t *testing.T) {
 		v := lastHour(Outbound, refusal)
 		shares, overall := p.in(t).draw(lossByRegion, v), p.in(t).draw(overallLoss, v)
 		shares.wantPeak("ap-south", refusal.From, refusal.To, 1, 1)
-		overall.wantPeak("outbound ap-south", refusal.From, refusal.To, 1, 1)
-		for line := range overall.lines {
-			if !strings.HasSuffix(line, "ap-south") {
-				overall.wantPeak(line, refusal.From, refusal.To, 0, 0)
-			}
-		}
+		shares.wantPeak("eu-west", refusal.From, refusal.To, 0, 0)
+		shares.wantPeak("us-east", refusal.From, refusal.To, 0, 0)
+		overall.wantConnected("outbound", refusal.To.Add(-5*time.Minute), refusal.To, 0.2, 0.5)
+		overall.wantConnected("inbound", refusal.From, refusal.To, 0, 0)
 
 		times := p.in(t).draw(timesByRegion, v)
 		times.wantBroken("ap-south", refusal.From.Add(15*time.Minute), refusal.To)
@@ -212,6 +209,17 @@ func TestGrafanaEveryTwoMinutes(t *testing.T) {
 		p.in(t).draw(regionViews, v).wantPeak("verdict", hold.From, until, 10, 10)
 		p.in(t).draw("States", v).wantPeak(Inbound, hold.From, until, 10, 10)
 		p.in(t).draw("Incidents", v).wantPeak(Inbound, hold.From, until, 1, 1)
+	})
+
+	t.Run("loss lags as far as the titles and the manual say", func(t *testing.T) {
+		v := lastHour(Inbound, hold)
+		overall, shares := p.in(t).draw(overallLoss, v), p.in(t).draw(lossByRegion, v)
+		overall.wantConnected("inbound", v.from, hold.From.Add(5*time.Minute), 0, 0)
+		overall.wantConnected("inbound", hold.From.Add(9*time.Minute), hold.To, 0.01, 1)
+		overall.wantConnected("inbound", hold.From.Add(39*time.Minute), hold.To, 1, 1)
+		for _, region := range allRegions {
+			shares.wantConnected(region, hold.From.Add(14*time.Minute), hold.To, 0.01, 1)
+		}
 	})
 
 	t.Run("a loss of a third shows as about that", func(t *testing.T) {
@@ -392,6 +400,10 @@ func TestGrafanaTellsAFlakyRegionFromAnOutage(t *testing.T) {
 			p.wantFigure(quorumFigure, calm.To, "no failure seen", 0)
 			p.wantFigure(quorumFigure, flaky.To, "too few for a quorum", 1)
 			p.wantFigure(quorumFigure, now, "enough for a quorum", 3)
+
+			if lines := open(overallLoss, now).lines; len(lines) > 4 || lines["inbound"] == nil {
+				t.Errorf("the loss has the lines %q, want one for each direction", slices.Sorted(maps.Keys(lines)))
+			}
 		})
 	}
 }

@@ -32,8 +32,8 @@ const (
 	quorumPanel         = "Regions that see mail fail, and how many must agree"
 	quorumNowPanel      = "Regions that see mail fail now"
 	viewsPanel          = "The verdict, and what each region sees"
-	lossPanel           = "Loss: not arrived in time or refused, share of 30 minutes"
-	regionalLossPanel   = "Loss by region: not arrived in time or refused, share of 30 minutes"
+	lossPanel           = "Loss (lags by 5 minutes or more): not arrived in time or refused, share of 30 minutes"
+	regionalLossPanel   = "Loss by region (lags by 5 minutes or more): not arrived in time or refused, share of 30 minutes"
 	stagesPanel         = "Stages of the submission, over all domains of this provider"
 	authenticationPanel = "Authentication, over all domains of this provider"
 	notificationsPanel  = "Notifications in this time range"
@@ -60,7 +60,7 @@ var healthyScreen = screen{
 	"Since the last arrival":           "time: 0 to 8",
 	"Delivery time":                    "none: 0.001 to 4",
 	"Delivery time by region":          "{eu-west,us-east,ap-south}: 0.001 to 4",
-	lossPanel:                          "none {eu-west,us-east,ap-south}: 0",
+	lossPanel:                          "none: 0",
 	regionalLossPanel:                  "{eu-west,us-east,ap-south}: 0",
 	viewsPanel:                         "{verdict,eu-west,us-east,ap-south}: working",
 	"Failing stage and reply":          "",
@@ -97,7 +97,7 @@ func TestDashboardsAndAlerts(t *testing.T) {
 		viewsPanel:                "verdict: working: not from all regions; {eu-west,us-east}: working; ap-south: refused",
 		"Failing stage and reply": "ap-south mail: envelope 554 5.3.0: failing",
 		"Delivery time by region": "{eu-west,us-east}: 0.001 to 4",
-		lossPanel:                 "none {eu-west,us-east}: 0; none ap-south: 1",
+		lossPanel:                 "none: 0.1 to 0.6",
 		regionalLossPanel:         "{eu-west,us-east}: 0; ap-south: 1",
 	}))
 
@@ -115,7 +115,7 @@ func TestDashboardsAndAlerts(t *testing.T) {
 		viewsPanel:                    "{verdict,eu-west,us-east}: stuck; ap-south: working",
 		"Failing stage and reply":     "{eu-west,us-east} mail: transit: failing",
 		"Delivery time by region":     "ap-south: 0.001 to 4",
-		lossPanel:                     "none {eu-west,us-east}: 1; none ap-south: 0",
+		lossPanel:                     "none: 0.4 to 0.9",
 		regionalLossPanel:             "{eu-west,us-east}: 1; ap-south: 0",
 		"Notifications waiting":       "waiting: some",
 		notificationsPanel:            "on-call trigger failed: maybe", // between two retries
