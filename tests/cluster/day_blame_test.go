@@ -30,11 +30,13 @@ func logCharges(t *testing.T, days []charges) {
 		sum.innocent, sum.all, 100*float64(sum.innocent)/float64(max(1, sum.all)), sum.worst)
 }
 
+// providerWords has the word by which a day's lines call each kind of provider.
+var providerWords = map[roster.ProviderKind]string{roster.Gateway: "gateway", roster.Mailbox: "tenant", roster.DNS: "dns"}
+
 // selectInnocent returns those of the minutes in which a kind of provider had no fault in any direction.
 func (t *truth) selectInnocent(kind roster.ProviderKind, minutes []window) []window {
-	name := map[roster.ProviderKind]string{roster.Gateway: "gateway", roster.Mailbox: "tenant", roster.DNS: "dns"}[kind]
 	return slices.DeleteFunc(slices.Clone(minutes), func(minute window) bool {
-		stopsMail := func(f providerFault) bool { return f.provider == name && f.overlaps(minute) }
+		stopsMail := func(f providerFault) bool { return f.provider == providerWords[kind] && f.overlaps(minute) }
 		return slices.ContainsFunc(t.providerFaults, stopsMail) ||
 			kind == roster.Mailbox && t.countRegions(minute, loginsFail) > 0
 	})
@@ -59,7 +61,8 @@ func (d *dayTale) checkSoleSuspects(service string, incidents []api.Incident) {
 }
 
 // checkCharges compares each minute that a direction's account charges to a provider with that provider's own faults.
-func (d *dayTale) checkCharges(account api.SLA) {
+// Minutes in which only the schedule could show the end of its refusal do not count towards maxInnocentMinutes.
+func (d *dayTale) checkCharges(truth serviceTruth, account api.SLA, reserve reserveUse) {
 	byProvider := account.Charges
 	if account.Provider != "" { // internal mail has only one
 		byProvider = []api.SLA{account}
@@ -85,10 +88,17 @@ func (d *dayTale) checkCharges(account api.SLA) {
 		d.charged.all += charge.Down + charge.Brief
 		d.charged.innocent += len(innocent)
 		d.charged.worst = max(d.charged.worst, len(innocent))
-		if len(innocent) > maxInnocentMinutes {
-			d.Errorf("a healthy provider is charged: %s for %s, with %s", charge.Provider, account.Service, formatMinutes(innocent))
+
+		unexplained := slices.DeleteFunc(slices.Clone(innocent), func(minute window) bool {
+			return slices.ContainsFunc(d.providerFaults, func(f providerFault) bool {
+				return f.provider == providerWords[kind] && truth.awaitsSchedule(f, reserve, minute)
+			})
+		})
+		if len(unexplained) > maxInnocentMinutes {
+			d.Errorf("a healthy provider is charged: %s for %s, with %s", charge.Provider, account.Service, formatMinutes(unexplained))
 		} else if len(innocent) > 0 {
-			d.Logf("%s had no fault in %s that it is charged with for %s", charge.Provider, formatMinutes(innocent), account.Service)
+			d.Logf("%s had no fault in %s that it is charged with for %s; in %d of them the follow-ups were used up after a refusal",
+				charge.Provider, formatMinutes(innocent), account.Service, len(innocent)-len(unexplained))
 		}
 	}
 }

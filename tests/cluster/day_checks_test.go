@@ -36,7 +36,7 @@ func (d *dayTale) checkAll() {
 		d.checkGoodNews(truth)
 		d.checkNames(truth, figures.Incidents)
 		d.checkSoleSuspects(account.Service, figures.Incidents)
-		d.checkCharges(account)
+		d.checkCharges(truth, account, d.readReserveUse(account.Service, messages))
 		d.checkAlerts(truth)
 	}
 	if len(figures.Accounts) != len(allServices) {
