@@ -16,6 +16,14 @@ var bugs = slices.Concat(promiseBugs, gateBugs(), ruleBugs(), decisionBugs, trou
 
 var otherBugs = []bug{
 	{
+		name:     "pace: no follow-up looks for the end of a refusal, although the reserve could pay",
+		file:     "agent/pace/pace.go",
+		old:      `int(d.Urgency) == urgency && `,
+		new:      `int(d.Urgency) == urgency && d.Urgency == verdict.Confirming && `,
+		packages: "./tests/cluster",
+		run:      "^TestSavedDays$/^a-refusal-with-follow-ups-left$",
+	},
+	{
 		name:     "verdict: failures in a row are never taken for chance",
 		file:     "internal/decision/verdict/blockage.go",
 		old:      ` || s.mayBeChance(b)`,
