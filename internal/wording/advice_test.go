@@ -36,6 +36,13 @@ func TestAnAlertGivesEachFactOnce(t *testing.T) {
 			func(_, out *MailFault) { refuse(out) },
 			[]string{"Inbound mail of example.com is stuck.", "Outbound mail of example.com is refused", "550 no", "tenant.test"},
 		},
+		"two to call": {
+			func(_, out *MailFault) {
+				refuse(out)
+				out.Cause.IsUnauthenticated, out.Level = true, api.LevelDegraded
+			},
+			[]string{"For inbound mail of example.com, call gateway.test first.", "For outbound mail of example.com, check SPF"},
+		},
 		"more domains than a summary names": {
 			func(in, out *MailFault) { out.Domain, out.Inferred = "example.net", []string{"example.org"} },
 			[]string{"stuck", "09:00", "example.com and example.net", "(2 confirmed)"},
@@ -79,7 +86,7 @@ func TestOnlyMissingMailMayBeInTheQuarantine(t *testing.T) {
 		out := in
 		out.Direction = roster.Outbound
 
-		text := mailFaults{in, out}.whyToCall()
+		text := strings.Join(mailFaults{in, out}.advice(true), "\n")
 		if got := strings.Count(text, "quarantine"); got != c.want {
 			t.Errorf("%s: the quarantine is named %d times, want %d: %s", name, got, c.want, text)
 		}

@@ -64,18 +64,26 @@ func callOne(f MailFault, hasOthers bool) string {
 	return "Call " + p.String() + first + "."
 }
 
-// whyToCall says why to begin with each of the first to call. It follows the sentences that name the suspects.
-func (faults mailFaults) whyToCall() string {
-	var reasons []string
+// advice names the suspects, and says why to begin with the first to call. If there are several to call, each gets a
+// paragraph that names its mail. isAllInLead says that the alert's summary is about all the faults.
+func (faults mailFaults) advice(isAllInLead bool) []string {
+	where := faults.whereTheFaultIs(isAllInLead)
 	whomToCall := func(f MailFault) string { return fmt.Sprint(f.CallFirst.Kind, f.CallFirst, f.Cause.IsUnauthenticated) }
-	for _, group := range faults.groupBy(whomToCall) {
-		if reason := group.withAllSuspects().whyToCall(); reason != "" {
-			reasons = append(reasons, reason)
-		}
+	groups := faults.groupBy(whomToCall)
+
+	var paragraphs []string
+	for _, group := range groups {
+		call := callOne(group[0], group.isUnclear())
+		paragraphs = append(paragraphs, paragraphOf(
+			onlyIf(len(groups) > 1, "For "+group.flows().String()+", c"+call[1:]),
+			group.withAllSuspects().whyToCall(),
+			onlyIf(slices.ContainsFunc(group, MailFault.mayBeInQuarantine), "Look in the quarantine too.")))
 	}
 
-	quarantine := onlyIf(slices.ContainsFunc(faults, MailFault.mayBeInQuarantine), "Look in the quarantine too.")
-	return paragraphOf(append(api.Shorten(reasons, "The status page has %d more."), quarantine)...)
+	if len(groups) == 1 {
+		return []string{paragraphOf(where, paragraphs[0])}
+	}
+	return append([]string{where}, api.Shorten(paragraphs, "The status page has %d more.")...)
 }
 
 // support says how to reach the suspects, and what to give them.

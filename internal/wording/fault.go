@@ -360,8 +360,13 @@ func (faults mailFaults) whereTheFaultIs(isAllInLead bool) string {
 		hasExtent := f.StuckMailboxes != nil || f.Inferred != nil && !isAllInLead
 		return hasExtent || f.Cause.IsUnauthenticated || f.Suspects == nil || !slices.Equal(f.Suspects, faults[0].Suspects)
 	}
-	if slices.ContainsFunc(faults, needsHeadline) {
+	switch suspects := faults[0].Suspects; {
+	case slices.ContainsFunc(faults, needsHeadline):
 		return faults.whereItStops()
+	case len(suspects) == 1:
+		return fmt.Sprintf("The test messages point to %s alone.", suspects[0])
+	case slices.Contains(suspects, roster.MailboxSettings):
+		return "The fault is with " + FormatProviders(suspects) + "."
 	}
 	return "The fault is " + faults.place() + "."
 }

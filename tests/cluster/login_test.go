@@ -60,7 +60,7 @@ func TestADeadServerBehindAnIMAPProxy(t *testing.T) {
 			b.awaitAlert(b.Pager, round)
 			time.Sleep(12 * time.Minute)
 			row{down: named{}, alert: []string{
-				"Mail to and within example.test cannot be read at tenant.test, or because of the test mailbox's own settings.",
+				"Mail to and within example.test cannot be read at tenant.test or the test mailbox's own settings.",
 				"The mailbox server refuses logins.", "replies NO " + proxyWords,
 			}}.checkAlert(b)
 

@@ -12,6 +12,7 @@ import (
 	"mailquorum/internal/api"
 	"mailquorum/internal/config"
 	"mailquorum/internal/decision/vote"
+	"mailquorum/internal/testing/alerttext"
 )
 
 // startDefault starts three regions from the file that init writes, with its pace and its daily limits.
@@ -126,9 +127,12 @@ func TestATenthBounces(t *testing.T) {
 	c := startDefault(t)
 	began := time.Now()
 	c.set("gateway", "set", "smtpd_sender_restrictions=permit_mynetworks,check_client_access randmap:{REJECT"+strings.Repeat(",DUNNO", 9)+"}")
+	isAboutGateway := func(ticket string) bool {
+		return strings.Contains(alerttext.WhereItStops(ticket), "Mail to customer.test is partly failing at "+gateway)
+	}
 	within(t, 3*time.Hour, "a ticket about the gateway", func() string {
-		if tickets := strings.Join(c.findNews("warning"), "\n"); findMissing(tickets, "inbound mail is partly failing", "The fault is at "+gateway) != "" {
-			return "none is among these: " + tickets
+		if tickets := c.findNews("warning"); !slices.ContainsFunc(tickets, isAboutGateway) {
+			return "none is among these: " + strings.Join(tickets, "\n")
 		}
 		return ""
 	})

@@ -8,6 +8,7 @@ import (
 
 var (
 	titleAndSummary = regexp.MustCompile(`(?:Outage|Degraded): ([^,\n]+), ([a-z, ]+[a-z]).*\n.*?[Mm]ail (is stuck|is refused|is partly failing|is delayed|cannot be read)`)
+	suspects        = regexp.MustCompile(`(?:The fault is (?:at|with) (.+?)|The test messages point to (.+?) alone)\.(\s|$)`)
 	prepositions    = strings.NewReplacer("inbound", "to", "outbound", "from", "internal", "within")
 	anyStop         = strings.NewReplacer(" is stuck at ", " stops at ", " is refused at ", " stops at ",
 		" is stuck or refused at ", " stops at ", " is refused or stuck at ", " stops at ")
@@ -18,7 +19,7 @@ var (
 func WhereItStops(message string) string {
 	if m := titleAndSummary.FindStringSubmatch(message); m != nil {
 		mail := "Mail " + prepositions.Replace(m[2]) + " " + m[1] + " " + m[3]
-		message = strings.Replace(message, "The fault is at ", mail+" at ", 1)
+		message = suspects.ReplaceAllString(message, mail+" at $1$2.$3")
 	}
 	return anyStop.Replace(message)
 }
