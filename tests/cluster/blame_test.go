@@ -359,7 +359,10 @@ func (r row) checkTickets(b *bubble) {
 		}
 	}
 	for _, words := range r.tickets {
-		if !strings.Contains(strings.Join(all, "\n"), words) {
+		says := func(text string) bool {
+			return strings.Contains(text, words) || strings.Contains(alerttext.WhereItStops(text), words)
+		}
+		if !slices.ContainsFunc(all, says) {
 			b.Errorf("no ticket says %q", words)
 		}
 	}
