@@ -64,7 +64,7 @@ func (d *dayTale) mayBeRepeated(arrived time.Time) bool {
 func (d *dayTale) checkMailedOnce(mails []mailsim.Delivery) {
 	arrived := map[string]time.Time{}
 	for _, m := range mails {
-		isSilence := strings.Contains(m.Subject, "] info: ")
+		isSilence := strings.Contains(m.Subject, "] info: ") || strings.Contains(m.Subject, "] repeated, info: ")
 		if before, isCopy := arrived[m.MessageID]; isCopy && !isSilence && !d.mayBeRepeated(before) {
 			d.Errorf("a ticket was mailed at %s and again at %s: %s", clockTime(before), clockTime(m.At), m.Subject)
 		}
