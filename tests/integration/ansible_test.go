@@ -33,7 +33,7 @@ func TestAnsible(t *testing.T) {
 	putFile(t, c.path("inventory"), inventory)
 	putFile(t, c.path("playbook.yml"), getFile(t, "../../deploy/ansible/mailquorum.yml"))
 
-	play := func() (changed int) {
+	play := func() (output string) {
 		cmd := exec.Command("ansible-playbook", "-i", "inventory", "-e", "mailquorum_deb="+deb, "playbook.yml")
 		cmd.Dir = c.dir
 		cmd.Env = append(os.Environ(), "LC_ALL=C.UTF-8", "ANSIBLE_HOME="+c.path("ansible"), "ANSIBLE_PIPELINING=true",
@@ -44,7 +44,7 @@ func TestAnsible(t *testing.T) {
 		if n := len(regexp.MustCompile(`ok=[1-9]\d* +changed=\d+ +unreachable=0 +failed=0`).FindAllString(out, -1)); n != len(hosts) {
 			t.Fatalf("the playbook has run on %d hosts", n)
 		}
-		return len(regexp.MustCompile(` changed=[1-9]`).FindAllString(out, -1))
+		return out
 	}
 	awaitQuorum := func() (version uint64) {
 		for _, h := range hosts {
@@ -53,7 +53,7 @@ func TestAnsible(t *testing.T) {
 		return version
 	}
 
-	if changed := play(); changed != len(hosts) {
+	if changed := countChangedHosts(play()); changed != len(hosts) {
 		t.Errorf("the first run changed %d hosts, want all", changed)
 	}
 	version := awaitQuorum()
@@ -62,13 +62,25 @@ func TestAnsible(t *testing.T) {
 		h.run(`test -z "$(find /etc /root /var -name '*.join')"`)
 	}
 
-	if changed := play(); changed != 0 || awaitQuorum() != version {
+	if changed := countChangedHosts(play()); changed != 0 || awaitQuorum() != version {
 		t.Errorf("the second run changed %d hosts, or the version", changed)
 	}
 
+	// Each host reloads as soon as the edit is signed. Ansible takes a service that is reloading for a stopped one, and
+	// reports a change, although its "systemctl start" does nothing.
 	c.writeFile(smallFile + "log: {format: text}\n")
-	if changed := play(); changed != 1 || awaitQuorum() != version+1 {
+	out := regexp.MustCompile(`TASK \[Start the service\](.+\n)+`).ReplaceAllString(play(), "")
+	if changed := countChangedHosts(out); changed != 1 || awaitQuorum() != version+1 {
 		t.Errorf("an edit changed %d hosts, want the first one and the next version", changed)
 	}
 	c.wantNoAlert()
+}
+
+// countChangedHosts returns on how many hosts a task has reported a change, in the output of ansible-playbook.
+func countChangedHosts(output string) int {
+	changed := map[string]bool{}
+	for _, match := range regexp.MustCompile(`(?m)^changed: \[([\w-]+)`).FindAllStringSubmatch(output, -1) {
+		changed[match[1]] = true
+	}
+	return len(changed)
 }
