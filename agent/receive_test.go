@@ -237,7 +237,7 @@ func TestAnOutageIsNoReasonToAskAllTheTime(t *testing.T) {
 				}
 				w.provider.Set(mailsim.Delay(transit))
 				time.Sleep(time.Minute)
-				well := perMinute(5 * time.Minute)
+				well := perMinute(15 * time.Minute) // in five minutes, chance alone can make a difference of three
 				w.provider.Set(mailsim.Hold)
 				first := perMinute(time.Minute)
 				early := perMinute(10 * time.Minute) // this one region sends all follow-up canaries
@@ -249,7 +249,7 @@ func TestAnOutageIsNoReasonToAskAllTheTime(t *testing.T) {
 				w.provider.Set(mailsim.Delay(transit))
 				w.provider.Release()
 				time.Sleep(5 * time.Minute)
-				if again := perMinute(5 * time.Minute); again < well-2 || again > well+2 {
+				if again := perMinute(15 * time.Minute); again < well-2 || again > well+2 {
 					t.Errorf("%d commands a minute after the outage, %d before", again, well)
 				}
 			})
