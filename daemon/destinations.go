@@ -61,7 +61,11 @@ func (w Network) newDestination(
 	case config.Alertmanager:
 		return alertmanager.New(alertmanager.Config{Name: d.Name, URLs: d.URLs, Post: to})
 	case config.Webhook:
-		return webhook.New(webhook.Config{Name: d.Name, Post: to, Secret: d.Key, URL: n.URL})
+		hook, err := webhook.New(webhook.Config{Name: d.Name, Post: to, Secret: d.Key, URL: n.URL})
+		if d.MergesByKey {
+			return webhook.Merging{Destination: hook}, err
+		}
+		return hook, err
 	case config.Mail:
 		return mail.New(mail.Config{Name: d.Name, To: d.To, Submit: submit})
 	case config.Command:

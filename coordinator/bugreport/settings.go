@@ -18,7 +18,7 @@ var allowedSettings = map[string]string{
 	verbatim: `File.interval File.deadline File.zone Domain.interval Content.enabled Content.interval
 		Alerts.for Alerts.slow Alerts.repeat
 		Account.daily_limit Account.smtp_tls Account.imap_tls Account.mechanism Account.client_cert Account.reuse Account.keep
-		OAuth.method OAuth.expires OAuth.basic_auth Destination.type Region.jobs
+		OAuth.method OAuth.expires OAuth.basic_auth Destination.type Destination.merges_by_key Region.jobs
 		DeadMan.every History.keep History.postgres Log.level Log.format HTTP.public_by_domain Window.from Window.until
 		SLA.like SLA.promise SLA.granularity SLA.shortest SLA.maintenance SLA.zone Credit.below`,
 	"account": `File.accounts Domain.account Domain.outside Domain.mailboxes Route.from Route.to`,

@@ -270,7 +270,8 @@ type Destination interface {
 
 // Deduplicator is a Destination that merges events with the same key into one alert.
 // Repetitions wake nobody there, so two coordinators send each event. They also repeat
-// resolves, in case a delayed trigger has reopened the alert.
+// resolves, in case a delayed trigger has reopened the alert, and an open alert, in case the
+// destination has closed it. See Pipeline.Repeat.
 type Deduplicator interface{ Deduplicates() bool }
 
 func isDeduplicator(d Destination) bool {

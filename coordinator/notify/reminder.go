@@ -127,9 +127,13 @@ func (p *Pipeline) sendToRoom(ctx context.Context, a AlertedRoom, id store.JobID
 		receipt.State = store.Sent
 		p.publishReceipt(receipt)
 	}
+	p.recordReminder(id, a.Room, err)
+}
 
-	p.cfg.Observe(a.Room.Name(), id.Revision, describeResult(err))
-	log := p.cfg.Log.With("key", a.Alert.Key(), "destination", a.Room.Name())
+// recordReminder counts and logs an attempt that has no place in the outbox.
+func (p *Pipeline) recordReminder(id store.JobID, to Destination, err *Error) {
+	p.cfg.Observe(to.Name(), id.Revision, describeResult(err))
+	log := p.cfg.Log.With("key", id.Alert.Key(), "destination", to.Name())
 	if err != nil {
 		log.Warn(id.Revision+" not sent", "result", describeResult(err), "err", err)
 		return

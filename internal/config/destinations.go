@@ -14,8 +14,8 @@ import (
 )
 
 // Destination receives notifications. A new destination is notified of the incidents that are already open. If you
-// remove a destination from alerts only, its open alerts are still resolved. If you delete it entirely, they are
-// not: `mailquorum status` then lists its open alerts.
+// remove a destination from alerts only, its open alerts are still resolved. That also holds if you delete or
+// replace a pagerduty, alertmanager or webhook. `mailquorum status` lists any alert that can no longer be resolved.
 type Destination struct {
 	// Type is one of these. pagerduty: its secret is the integration key of the Events API v2; the optional
 	// NAME.webhook verifies acknowledgements that PagerDuty posts to /hooks/NAME. slack (also Mattermost, Rocket.Chat,
@@ -42,6 +42,11 @@ type Destination struct {
 	// resolve to. An http:// URL needs it. With it, HTTPS_PROXY is not used.
 	// Default: none, only public addresses are allowed.
 	Allow []string `yaml:"allow,omitempty"`
+
+	// MergesByKey says that the tool behind a webhook merges all messages with the same groupKey or fingerprint into one
+	// alert, as on-call tools do. It is then treated like PagerDuty: an open alert is repeated at each alerts.repeat, so
+	// that it returns if the tool has closed it. Default: false, because other tools would show each repetition.
+	MergesByKey bool `yaml:"merges_by_key,omitempty"`
 
 	// Fallback names the destination that gets an alert if this one rejects it permanently, or
 	// accepts nothing for 60s. Default: none.
@@ -127,6 +132,9 @@ func (c checker) checkDestinations() {
 
 		if d.Type != Mail {
 			c.forbid(at, "applies only to the type mail: remove it", "to")
+		}
+		if d.Type != Webhook {
+			c.forbid(at, "applies only to the type webhook: remove it", "merges_by_key")
 		}
 		if d.Type != PagerDuty && d.Type != Alertmanager {
 			c.hidden = append(c.hidden, c.positions[at+".url"]) // a webhook's URL is its secret

@@ -66,8 +66,10 @@ type Alerts struct {
 	// ticket immediately. Default: 1m.
 	Slow *time.Duration `yaml:"slow,omitempty"`
 
-	// Repeat is how often the chat rooms that got an alert are reminded of it while its mail still fails, at least 5m.
-	// With 0s, they get no reminders. A silence pauses them, and an acknowledgement ends them. Default: 1h.
+	// Repeat is how often an alert is repeated while its mail still fails, at least 5m. A chat room gets a reminder.
+	// PagerDuty, and a webhook with merges_by_key, get the alert again, which wakes somebody only if it was closed there.
+	// With 0s, chat rooms get no reminders, and those pagers get the alert each hour. A silence pauses both, and an
+	// acknowledgement ends them. Default: 1h.
 	Repeat *time.Duration `yaml:"repeat,omitempty"`
 }
 

@@ -48,6 +48,12 @@ func New(cfg Config) (*Destination, error) {
 // Name returns the configured name.
 func (d *Destination) Name() string { return d.cfg.Name }
 
+// Merging is a webhook whose receiver merges all messages with one groupKey into one alert.
+type Merging struct{ *Destination }
+
+// Deduplicates implements notify.Deduplicator.
+func (Merging) Deduplicates() bool { return true }
+
 // message is Alertmanager's webhook message, version 4.
 type message struct {
 	Version           string            `json:"version"`
@@ -72,7 +78,7 @@ type alert struct {
 	Fingerprint  string            `json:"fingerprint"`
 }
 
-// Send posts the event. Any 2xx answer accepts it.
+// Send posts the event. Any 2xx answer accepts it, unless its body reports a failure.
 func (d *Destination) Send(ctx context.Context, e notify.Event) error {
 	body, err := json.Marshal(d.message(e))
 	if err != nil {

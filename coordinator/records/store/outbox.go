@@ -60,8 +60,8 @@ func AcknowledgementID(alert api.AlertID) JobID {
 	return JobID{Alert: alert, Action: Trigger, Revision: AcknowledgementRevision, Round: 1}
 }
 
-// IsRoomMessage reports whether the ID is a ReminderID or an AcknowledgementID. Their receipts say Sent even if the
-// room has not answered.
+// IsRoomMessage reports whether the ID is a ReminderID or an AcknowledgementID. Their receipts say Sent even if a chat
+// room has not answered. An alert that is repeated to a pager has a ReminderID too.
 func (a JobID) IsRoomMessage() bool { return a.IsReminder() || a == AcknowledgementID(a.Alert) }
 
 func (a JobID) compare(b JobID) int {
