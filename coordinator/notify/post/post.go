@@ -6,6 +6,7 @@ package post
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/base64"
 	"encoding/json"
@@ -120,8 +121,8 @@ func (c *Client) PostJSON(ctx context.Context, v any) ([]byte, error) {
 	return c.Post(ctx, http.Header{"Content-Type": {"application/json"}}, body)
 }
 
-// Post sends a body and returns the response body if the status is 2xx. Every error is a
-// *notify.Error. It blocks for at most probes.RequestTimeout.
+// Post sends a body and returns the response body if the status is 2xx, and the body reports no failure. Every error
+// is a *notify.Error. It blocks for at most probes.RequestTimeout.
 func (c *Client) Post(ctx context.Context, header http.Header, body []byte) ([]byte, error) {
 	timedOut := probes.NewTimeout("no complete answer", probes.RequestTimeout)
 	ctx, cancel := context.WithTimeoutCause(ctx, probes.RequestTimeout, timedOut)
@@ -144,24 +145,52 @@ func (c *Client) Post(ctx context.Context, header http.Header, body []byte) ([]b
 	defer resp.Body.Close()
 
 	answer, err := io.ReadAll(io.LimitReader(resp.Body, maxAnswer))
-	if resp.StatusCode/100 == 2 {
+	status := resp.StatusCode
+	if status/100 == 2 {
 		if err != nil {
 			return nil, c.fail(&notify.Error{}, err)
 		}
-		return answer, nil
+		if status = findHiddenStatus(answer); status == 0 {
+			return answer, nil
+		}
 	}
 
 	e := &notify.Error{RetryAfter: parseRetryAfter(resp.Header.Get("Retry-After"))}
 	switch {
-	case resp.StatusCode == http.StatusTooManyRequests,
-		resp.StatusCode == http.StatusServiceUnavailable && c.refusesWith503:
+	case status == http.StatusTooManyRequests,
+		status == http.StatusServiceUnavailable && c.refusesWith503:
 		e.Rejected = true
-	case resp.StatusCode == http.StatusRequestTimeout, resp.StatusCode >= 500: // perhaps only the answer failed
-	case resp.StatusCode/100 == 4:
+	case status == http.StatusRequestTimeout, status >= 500: // perhaps only the answer failed
+	case status/100 == 4:
 		e.Rejected = true
 		e.Permanent = true
 	}
 	return nil, c.fail(e, fmt.Errorf("HTTP status %d: %s", resp.StatusCode, probes.Clean(c.redact(string(answer)))))
+}
+
+// teamsFailure matches the answer with which a connector of Microsoft Teams passes on an error.
+var teamsFailure = regexp.MustCompile(`^(?:Webhook message delivery failed|Microsoft Teams endpoint returned)(?:.*? error ([45]\d\d))?`)
+
+// findHiddenStatus returns the status of a failure that a service reports in the body of a 2xx answer, or 0. Nobody
+// would notice such a failure otherwise.
+//
+// Healthchecks.io also answers "OK (rate limited)". That is no failure, because another host has just pinged the check.
+func findHiddenStatus(answer []byte) int {
+	text := strings.TrimSpace(string(answer))
+	if text == "OK (not found)" { // https://healthchecks.io/docs/http_api/
+		return http.StatusNotFound
+	}
+	if m := teamsFailure.FindStringSubmatch(text); m != nil {
+		status, _ := strconv.Atoi(m[1])
+		return cmp.Or(status, http.StatusBadGateway)
+	}
+
+	// Many JSON APIs have one of these fields. Slack's and Uptime Kuma's have the first.
+	var result struct{ OK, Success any }
+	if json.Unmarshal(answer, &result) == nil && (result.OK == false || result.Success == false) {
+		return http.StatusBadRequest
+	}
+	return 0
 }
 
 // hasNotLeft reports whether an error shows that the server has got nothing of a request.
