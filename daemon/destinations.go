@@ -45,7 +45,13 @@ func (w Network) newDestination(
 	to.BasicAuth = d.BasicAuth
 
 	if format, isRoom := chatFormats[d.Type]; isRoom {
-		return chat.New(chat.Config{Name: d.Name, Format: format, Post: to, OwnText: ownText(n.File)})
+		return chat.New(chat.Config{
+			Name:        d.Name,
+			Format:      format,
+			Post:        to,
+			OwnText:     ownText(n.File),
+			FallsAsleep: d.Type == config.Teams, // Microsoft may switch off a workflow after 90 days without a run
+		})
 	}
 
 	switch d.Type {

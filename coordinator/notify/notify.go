@@ -90,6 +90,9 @@ const Silence = "silence"
 // Test is the class of events that only try out a destination.
 const Test = "test"
 
+// KeepAlive is the class of events that only keep a Dormant destination in use. They have no resolve.
+const KeepAlive = "keep-alive"
+
 // Event is the content of a notification. The outbox keeps it as JSON.
 type Event struct {
 	Action    store.Action   `json:"action"`
@@ -105,6 +108,7 @@ type Event struct {
 	Services  []string       `json:"services,omitempty"`  // by which routes match
 	Degraded  []string       `json:"degraded,omitempty"`  // further services of an outage, whose teams get it as a ticket
 	Except    string         `json:"except,omitempty"`    // a destination that does not get this ticket, which is about it
+	Only      string         `json:"only,omitempty"`      // the only destination that gets it, whatever its route selects
 	Class     string         `json:"class,omitempty"`     // outage, degraded, blind ... or Silence
 	At        time.Time      `json:"at"`                  // when it was decided
 	Votes     vote.Table     `json:"votes,omitzero"`      // on the service that is hit worst
@@ -144,7 +148,7 @@ func severityOf(class string) Severity {
 		return Critical
 	case string(api.LevelBlind):
 		return Failure
-	case Silence, Test:
+	case Silence, Test, KeepAlive:
 		return Info
 	}
 	return Warning // a ticket
@@ -304,6 +308,14 @@ func isForgetful(d Destination) bool {
 	return ok && f.Forgets()
 }
 
+// Dormant is a Destination that its provider switches off after some months without a message. See Pipeline.KeepAlive.
+type Dormant interface{ FallsAsleep() bool }
+
+func isDormant(d Destination) bool {
+	dormant, ok := d.(Dormant)
+	return ok && dormant.FallsAsleep()
+}
+
 // Change is a change that people made to the monitor, such as a new roster. It wakes
 // nobody; the destination shows it beside the next alert as a possible cause.
 type Change struct {
@@ -355,6 +367,9 @@ type Selection struct {
 }
 
 func (r Route) isMatch(e Event) bool {
+	if e.Only != "" {
+		return r.To.Name() == e.Only
+	}
 	return r.getsAlert(e) || r.getsTicket(e)
 }
 

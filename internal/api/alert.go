@@ -15,6 +15,10 @@ const (
 	SubjectTest    SubjectKind = "test"
 )
 
+// SubjectKeepAlive is the kind of the monthly message that keeps a destination in use. The second part of its subject
+// is that destination.
+const SubjectKeepAlive SubjectKind = "keep-alive"
+
 // AlertID identifies an alert. It holds no observed fact, so all coordinators derive the same.
 // Compare alerts by their IDs: the key is for destinations and people, and nothing parses it.
 type AlertID struct {

@@ -25,6 +25,15 @@ func Reminder(alert Notification, in api.Incident, now time.Time, pagers ...stri
 	return n
 }
 
+// KeepAlive words the monthly message that keeps a workflow of Microsoft Teams switched on.
+func KeepAlive(monitor string) Notification {
+	return Notification{
+		Title:   "Monthly message from mailquorum",
+		Summary: "The monitor " + monitor + " can still post here. There is nothing to do.",
+		Details: []string{"Microsoft may switch off a workflow that has not run for 90 days, so this comes once a month."},
+	}
+}
+
 // RemindersEnd says what an acknowledgement does.
 const RemindersEnd = "This ends the reminders of the incident's alerts so far. " +
 	"A later alert has reminders again, and so has a room that is alerted later."

@@ -15,7 +15,7 @@ import (
 // Format returns the body of the request for an event, which is sent as JSON.
 type Format func(notify.Event) any
 
-// Config is a chat room. Only OwnText is optional.
+// Config is a chat room. Only OwnText and FallsAsleep are optional.
 type Config struct {
 	Name   string
 	Format Format
@@ -24,6 +24,8 @@ type Config struct {
 	// OwnText is text that the administrator has written, such as the configuration file. The host names and URLs in it
 	// appear in messages as they are. All others are defanged, as in "mx[.]example[.]com".
 	OwnText string
+
+	FallsAsleep bool // its provider switches the URL off after some months without a message
 }
 
 // Room is a notify.Destination. A chat room does not deduplicate: if its answer is lost, people may see the message
@@ -33,6 +35,8 @@ type Room struct {
 	format   Format
 	post     *post.Client
 	ownNames names
+
+	fallsAsleep bool
 }
 
 // New returns a room, or an error if it has no format or its URL is invalid.
@@ -46,7 +50,7 @@ func New(cfg Config) (*Room, error) {
 	if err != nil {
 		return nil, fmt.Errorf("chat room: %w", err)
 	}
-	return &Room{cfg.Name, cfg.Format, c, findNames(cfg.OwnText)}, nil
+	return &Room{cfg.Name, cfg.Format, c, findNames(cfg.OwnText), cfg.FallsAsleep}, nil
 }
 
 // Name returns the configured name.
@@ -58,7 +62,10 @@ func (r *Room) IsInbox() bool { return true }
 // IsChatRoom implements notify.ChatRoom.
 func (r *Room) IsChatRoom() bool { return true }
 
-// Send posts the event. Any 2xx answer accepts it, although a workflow of Teams may still fail later.
+// FallsAsleep implements notify.Dormant.
+func (r *Room) FallsAsleep() bool { return r.fallsAsleep }
+
+// Send posts the event. A workflow of Teams may still fail after it has accepted it.
 func (r *Room) Send(ctx context.Context, e notify.Event) error {
 	_, err := r.post.PostJSON(ctx, r.format(r.ownNames.defangEvent(e)))
 	return err

@@ -26,6 +26,8 @@ const (
 func buildCard(e notify.Event) object {
 	color := "Attention"
 	switch {
+	case e.Class == notify.KeepAlive:
+		color = "Default"
 	case e.IsGoodNews():
 		color = "Good"
 	case !e.Severity.IsAbove(notify.Warning):
