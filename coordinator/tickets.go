@@ -26,7 +26,7 @@ func (c *Coordinator) watchHealth(ctx context.Context) {
 		view := health.View{
 			Self:      nf.Node.Name,
 			Roster:    nf.Node.Roster,
-			Receipts:  nf.Store.AllReceipts(),
+			Receipts:  nf.pipeline.ListReceiptsForTickets(),
 			Zone:      nf.Zone,
 			Incidents: nf.Store.IncidentsWith(incidentsShown, mayHaveTicket),
 

@@ -81,6 +81,8 @@ type process struct {
 	previous *plan  // of the last run that started
 	lastBoot uint64 // of that run
 
+	pagers []setup.Pager // the configured ones and the former; nil until a coordinator has read them
+
 	lastStates coordinator.LastStates // of that run
 	mainPort   keptPort
 	publicPort keptPort
@@ -170,6 +172,8 @@ func (p *process) assemble(ctx context.Context, a *assembly) error {
 		if err := p.addCoordinator(ctx, a); err != nil {
 			return err
 		}
+	} else if !a.plan.self.IsCoordinator() {
+		p.forgetPagers(a.log)
 	}
 
 	if n := a.plan.node; n.PushURL != "" {

@@ -14,6 +14,7 @@
 //	secrets.go     what a host runs: the secrets of a version, and its own
 //	faults.go      what is wrong with a host's permissions and links
 //	pings.go       whether a host has reached its dead-man switch
+//	pagers.go      the pagers that a host has alerted, which outlast an edit
 //	worked.go      which directions of mail have worked
 //	network.go     finds a mail server's port, and this host's address
 //
@@ -66,6 +67,7 @@ const (
 	reloadFile     = "reload"     // a change of its content asks the daemon to reload
 	reloadedFile   = "reloaded"   // the last of those requests that the daemon has answered
 	pingsFile      = "dead-man"   // how the pings of the dead-man switch fare
+	pagersFile     = "pagers"     // the pagers that may have an alert of this host, sealed to its key
 	workedFile     = "worked"     // the directions of mail that have worked, and so are no longer being set up
 	boundDir       = "bound"      // for each own secret, the servers that it is bound to
 )

@@ -43,6 +43,7 @@ func (p *Pipeline) ReceiveReceipt(now time.Time, e wire.Envelope, raw []byte) (i
 		}
 	}
 
+	r = p.attributeLateReceipt(r)
 	r.Raw = bytes.Clone(raw)
 	r.Seen = now
 	if !p.cfg.Store.IsNewReceipt(r) {
@@ -159,17 +160,11 @@ type AlertAt struct {
 	Destination string
 }
 
-// OrphanedAlerts returns the alerts that may be open at destinations that are no longer
-// configured, sorted by alert. People must close them, unless the destination returns.
-func (p *Pipeline) OrphanedAlerts() []AlertAt {
-	return p.ledger.listUnresolved(func(r store.Receipt) bool { return !hasDestination(p.destinations, r.Destination) })
-}
-
 // UnresolvedAlerts returns the alerts that were triggered before a time, and may still be open at a
-// configured destination, sorted.
+// configured destination or a former pager, sorted.
 func (p *Pipeline) UnresolvedAlerts(before time.Time) (out []api.AlertID) {
 	isSelected := func(r store.Receipt) bool {
-		return r.Seen.Before(before) && hasDestination(p.destinations, r.Destination)
+		return r.Seen.Before(before) && hasDestination(p.reachable, r.Destination)
 	}
 	for _, a := range p.ledger.listUnresolved(isSelected) {
 		out = append(out, a.Alert)

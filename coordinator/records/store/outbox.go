@@ -249,6 +249,17 @@ func (s *Store) addReceipt(r Receipt) {
 	}
 }
 
+// ReplaceReceipt deletes a receipt and adds another in its place, which has no effect on an incident's timeline.
+func (s *Store) ReplaceReceipt(old ReceiptID, r Receipt) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.receipts.delete(old)
+	if s.isNewReceipt(r) {
+		s.receipts.put(r.ReceiptID, r)
+	}
+	s.wakeWriter()
+}
+
 // AllReceipts returns the receipts of all alerts, sorted by ID.
 func (s *Store) AllReceipts() []Receipt {
 	s.mu.Lock()

@@ -88,14 +88,17 @@ func CanSealTo(key roster.PublicKey) bool {
 }
 
 // Unseal returns the secrets that key can read, which may be none.
-func (b *Bundle) Unseal(key roster.PrivateKey) (Secrets, error) {
+func (b *Bundle) Unseal(key roster.PrivateKey) (Secrets, error) { return Unseal(b.Secrets, key) }
+
+// Unseal returns those secrets in the result of Seal that key can read, which may be none.
+func Unseal(sealed [][]byte, key roster.PrivateKey) (Secrets, error) {
 	identity, err := agessh.NewEd25519Identity(key.Crypto())
 	if err != nil {
 		return nil, fmt.Errorf("opening the secrets: %w", err)
 	}
 
 	secrets := Secrets{}
-	for _, file := range b.Secrets {
+	for _, file := range sealed {
 		values, err := decrypt(file, identity)
 		if _, isForOthers := errors.AsType[*age.NoIdentityMatchError](err); isForOthers {
 			continue
