@@ -13,7 +13,7 @@ PROMETHEUS = TestPromtool|TestDashboardsAndAlerts|TestPushToVictoriaMetrics|Test
 OAUTH = TestRealOAuth
 PARTITIONS = TestPartitions|TestBehindAProxy
 TRUTH_TABLE = TestTruthTable|TestOurOwnEnds|TestDovecotRestartsDuringAnOutage|TestSlowBounces
-TIMING = TestDefaultTiming|TestATenthBounces|TestAClosedAlertReturns
+TIMING = TestDefaultTiming|TestATenthBounces|TestAClosedAlertReturns|TestAPagerIsReplaced|TestAMailAlertLeavesByAWayThatWorks
 RESOLVERS = TestSilentResolvers
 TURNS = TestThirtyDomains
 FILTERS = TestSpamFilters|TestRspamdGreylistsOurPDF
@@ -61,7 +61,7 @@ truth-table: LABS = 12
 truth-table: integration-install ## break each provider on a domain's path on real servers, and check who is named; make integration plays three more such faults
 	$(REAL) -run '^($(TRUTH_TABLE))$$'
 
-timing: integration-install ## play a held queue, a tenth bounced, an alert that the pager closes and faults of the hosts on real servers, with default settings (up to three hours)
+timing: integration-install ## play a held queue, a tenth bounced, an alert that the pager closes, a replaced pager, an alert by mail and faults of the hosts on real servers, with default settings (up to three hours)
 	$(REAL) -timeout 4h -run '^($(TIMING))$$'
 
 resolvers: integration-install ## set up three hosts whose first two resolvers are silent, and play an outage (about a quarter of an hour)

@@ -169,7 +169,7 @@ func (x editedTrouble) play(b *bubble, edit string, files []string) {
 	b.within(2*time.Hour, "told", func() bool { return listOpen(pager, b.OtherTeam) != nil })
 	hasAlert := listOpen(pager) != nil
 
-	if strings.Contains(files[0], "new.pager") { // the old one is closed by hand
+	if strings.Contains(files[0], "new.pager") {
 		pager = &pagersim.Server{}
 		b.must(b.serveHTTPS("new.pager.test", pager))
 	}
@@ -188,7 +188,7 @@ func (x editedTrouble) play(b *bubble, edit string, files []string) {
 	b.must(b.Outside1.SetPassword("canary", Password))
 	repaired, woken := time.Now(), len(pager.Incidents())
 	for calm := repaired; time.Since(calm) < 10*time.Minute; time.Sleep(2 * time.Minute) {
-		if left := append(listOpen(pager, b.OtherTeam), b.listShownTrouble()...); left != nil {
+		if left := append(listOpen(pager, b.Pager, b.OtherTeam), b.listShownTrouble()...); left != nil {
 			if calm = time.Now(); calm.Sub(repaired) > 3*time.Hour {
 				b.Errorf("three hours after the repair: %q", left)
 				break

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"mailquorum/internal/api"
 	"mailquorum/tests/fake/pagersim"
 )
 
@@ -41,4 +42,25 @@ func TestAClosedAlertReturns(t *testing.T) {
 	repaired := time.Now()
 	c.repair()
 	c.Logf("resolved %v after the repair", awaitOneAlert(t, later, resolved).Resolved.Sub(repaired).Round(time.Second))
+}
+
+// TestAPagerIsReplaced gives the pager's name to another during an outage, and then restarts all hosts.
+func TestAPagerIsReplaced(t *testing.T) {
+	c := startDefault(t)
+	c.runLines("lab gateway hold in")
+	c.awaitOneAlert(open)
+
+	c.edit("type: pagerduty", `type: pagerduty, url: "https://events.eu.pagerduty.com"`)
+	c.enter("apply --force")
+	awaitOneAlert(t, c.otherPager.Incidents, open)
+	for _, region := range c.coordinators() {
+		c.stop(region)
+		c.restart(c.nodes[region])
+	}
+	c.awaitIncident(firstAtGateway, "is open", func(in api.Incident) bool { return in.Closed.IsZero() })
+	c.awaitOneAlert(open)
+
+	c.repair()
+	c.awaitOneAlert(resolved)
+	awaitOneAlert(t, c.otherPager.Incidents, resolved)
 }
