@@ -21,7 +21,8 @@ This covers the incident's alerts in the chat rooms for which they are due by no
 rooms hear once who has acknowledged them. Unlike a silence, it holds nothing else back:
 updates and the resolve still come, and a later alert has reminders again.
 
-It does not reach a pager. If you have one, acknowledge the alert there too.
+It does not reach a pager. If you have one, acknowledge the alert there too. The alert is
+no longer repeated to the pager, so it does not return if it is closed there.
 An incident without an open alert cannot be acknowledged.`,
 		Example: "  mailquorum incidents acknowledge delivery/mimecast/3 --text 'calling Mimecast'",
 		Args:    args(cobra.ExactArgs(1)),
