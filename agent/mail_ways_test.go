@@ -2,6 +2,7 @@ package agent
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 	"time"
 
@@ -68,11 +69,13 @@ func TestASecondCopyTakesAnotherSide(t *testing.T) {
 		"relay": {},
 	}
 	for want, senders := range map[string][]string{
-		"[] []":                 nil,
-		"[safe relay] []":       {"safe", "relay"},
-		"[unsure safe] [relay]": {"unsure", "relay", "safe"},
-		"[relay] [stuck]":       {"stuck", "relay"},
-		"[unsure stuck] []":     {"stuck", "unsure"},
+		"[] []":                      nil,
+		"[safe relay] []":            {"safe", "relay"},
+		"[unsure safe] [relay]":      {"unsure", "relay", "safe"},
+		"[relay] [stuck]":            {"stuck", "relay"},
+		"a ticket: [relay stuck] []": {"stuck", "relay"},
+		"a ticket: [unsure] [relay]": {"unsure", "relay"},
+		"[unsure stuck] []":          {"stuck", "unsure"},
 	} {
 		var routes []Route
 		for _, from := range senders {
@@ -80,7 +83,8 @@ func TestASecondCopyTakesAnotherSide(t *testing.T) {
 		}
 
 		var got [2][]string
-		first, second := splitSenders(routes, ways)
+		want, isTicket := strings.CutPrefix(want, "a ticket: ")
+		first, second := splitSenders(routes, ways, !isTicket)
 		for i, list := range [][]Route{first, second} {
 			for _, r := range list {
 				got[i] = append(got[i], r.Submit.From)

@@ -256,6 +256,18 @@ func TestAMailAlertGoesAroundAnOutageThatSpreads(t *testing.T) {
 	}
 }
 
+// Both directions are stuck, as if the gateway held them. But the test mailbox can still reach all other providers.
+func TestAMailAlertGoesAroundAnOutsideProviderThatHoldsMail(t *testing.T) {
+	skipIfShort(t)
+	file := edited(withTickets(File), "[outside-1, outside-2]", "[outside-2]", "page: [on-call]", "page: [on-call, tickets]")
+	inWorld(t, file, func(b *bubble) {
+		b.startAlone(file)
+		b.Outside2.Set(mailsim.Hold)
+		b.within(20*time.Minute, "the alert", func() bool { return hasOpenOutage(b.Pager) })
+		b.within(30*time.Second, "the alert by mail", func() bool { return b.mailAlerts() > 0 })
+	})
+}
+
 // The outside accounts only receive, so the test mailbox is the only sender.
 func TestAMailAlertThatCanOnlyBeHeldIsNotCountedAsSent(t *testing.T) {
 	skipIfShort(t)

@@ -16,6 +16,8 @@ import (
 	"time"
 
 	"mailquorum/coordinator/notify"
+	"mailquorum/coordinator/records/store"
+	"mailquorum/internal/api"
 	"mailquorum/probes"
 )
 
@@ -23,6 +25,11 @@ import (
 // message. It blocks until a server has accepted that or ctx ends. An error other than a
 // *probes.Error means that nothing was sent.
 type SubmitFunc func(ctx context.Context, to string, compose func(from string) []byte) error
+
+type alertKey struct{}
+
+// IsAlert reports whether the context of a SubmitFunc is that of a mail which should wake somebody.
+func IsAlert(ctx context.Context) bool { return ctx.Value(alertKey{}) == true }
 
 // Config is a mail address.
 type Config struct {
@@ -56,6 +63,7 @@ func (d *Destination) Send(ctx context.Context, e notify.Event) error {
 		return &notify.Error{Permanent: true, Rejected: true, Err: err}
 	}
 
+	ctx = context.WithValue(ctx, alertKey{}, e.Action == store.Trigger && api.Level(e.Class).Wakes())
 	err := d.cfg.Submit(ctx, d.cfg.To, func(from string) []byte { return compose(time.Now(), from, d.cfg.To, e) })
 	if err == nil {
 		return nil
