@@ -37,7 +37,7 @@ type recorder struct {
 }
 
 // saveIntent journals a canary before its first SMTP byte, and reports whether it may be sent.
-// While the disk is full or slow, the journal's memory is enough.
+// While the disk is full or slow, or the file is locked, the journal's memory is enough.
 func (j *recorder) saveIntent(c probes.Canary) bool {
 	switch kept, err := j.Begin(c); {
 	case err == nil:

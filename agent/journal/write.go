@@ -18,7 +18,8 @@ import (
 const maxPending = 8192
 
 // Begin saves the intent to send a canary. The caller may send the mail only if kept is true. On a
-// full, slow or read-only disk Begin returns both true and the error: the intent then waits in memory.
+// full, slow or read-only disk, or while another program locks the file, Begin returns both true and the
+// error: the intent then waits in memory.
 func (j *Journal) Begin(c probes.Canary) (kept bool, err error) {
 	if err = j.Save(c); err == nil {
 		return true, nil

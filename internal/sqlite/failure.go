@@ -28,6 +28,9 @@ var (
 	// ErrDisplaced is the ErrUnwritable of a file that was removed or replaced while it was open.
 	ErrDisplaced = fmt.Errorf("%w until it is opened again", ErrUnwritable)
 
+	// ErrBusy is the ErrUnwritable of a file in which another program has left a transaction open.
+	ErrBusy = fmt.Errorf("%w: another program has locked it", ErrUnwritable)
+
 	// ErrSlow is the ErrUnwritable of Database.WriteSoon.
 	ErrSlow = fmt.Errorf("%w: the disk takes more than %v", ErrUnwritable, Patience)
 )
@@ -57,7 +60,7 @@ func Classify(err error) error {
 		case sqlite3.SQLITE_FULL, sqlite3.SQLITE_READONLY, sqlite3.SQLITE_IOERR, sqlite3.SQLITE_CANTOPEN, sqlite3.SQLITE_PERM:
 			kind = ErrUnwritable
 		case sqlite3.SQLITE_BUSY, sqlite3.SQLITE_LOCKED:
-			kind = ErrLocked
+			kind = ErrBusy
 		case sqlite3.SQLITE_CORRUPT, sqlite3.SQLITE_NOTADB:
 			kind = ErrCorrupt
 		}

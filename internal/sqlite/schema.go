@@ -57,7 +57,7 @@ func (s Schema) readStepsDone(db querier) (int, error) {
 	if err == nil && crc == Sum(version) {
 		return s.StepsDone(version, remedy)
 	}
-	if errors.Is(Classify(err), ErrUnwritable) || errors.Is(Classify(err), ErrLocked) {
+	if errors.Is(Classify(err), ErrUnwritable) {
 		return 0, err
 	}
 

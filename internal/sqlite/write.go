@@ -30,13 +30,14 @@ func (d *Database) Write(fn func(*sql.Tx) error) error {
 const Patience = 10 * time.Second
 
 // WriteSoon is Write for a caller that must go on without its disk. It returns ErrSlow after Patience, and from
-// then on at once, until a commit has been quicker. fn may still run after that, so it must be safe to repeat.
+// then on at once, until a commit has been quicker. After ErrBusy it does not wait either, since SQLite waits for the
+// lock anew at each commit. fn may still run after that, so it must be safe to repeat.
 func (d *Database) WriteSoon(fn func(*sql.Tx) error) error {
-	if d.isSlow.Load() {
+	if err := d.whyWritesWait(); err != nil {
 		if d.queued.Load() == 0 {
-			d.enqueue(fn) // it shows whether the disk has recovered
+			d.enqueue(fn) // it shows whether that is over
 		}
-		return ErrSlow
+		return err
 	}
 
 	select {
@@ -46,6 +47,17 @@ func (d *Database) WriteSoon(fn func(*sql.Tx) error) error {
 		d.isSlow.Store(true)
 		return ErrSlow
 	}
+}
+
+// whyWritesWait returns ErrBusy or ErrSlow if the next commit will probably take seconds, and otherwise nil.
+func (d *Database) whyWritesWait() error {
+	if err := d.failed.Load(); err != nil && errors.Is(*err, ErrBusy) {
+		return *err
+	}
+	if d.isSlow.Load() {
+		return ErrSlow
+	}
+	return nil
 }
 
 // enqueue hands a write to writeLoop, and returns the channel of its result.
@@ -77,8 +89,8 @@ func (d *Database) Writable() error {
 	if err := d.checkInPlace(); err != nil {
 		return err
 	}
-	if d.isSlow.Load() {
-		return ErrSlow
+	if err := d.whyWritesWait(); err != nil {
+		return err
 	}
 	if err := d.failed.Load(); err != nil {
 		return *err
