@@ -87,6 +87,7 @@ func (a *Agent) addMailbox(c reader.Config) error {
 	m.Reader = NewReader(c, reader.Handler{
 		Seen:               m.recordSightings,
 		AttachmentDeadline: m.attachmentDeadline,
+		IsMissing:          m.isMissing,
 		Kept:               a.journal.sync,
 		Scanned:            m.recordScan,
 		Proven:             m.recordAbsence,
@@ -196,6 +197,21 @@ func (m *mailbox) attachmentDeadline(id probes.ID) time.Time {
 		return time.Time{}
 	}
 	return c.AttemptStart().Add(deadline)
+}
+
+// isMissing reports whether a canary, or the test of an address, was sent to this mailbox and has not arrived.
+func (m *mailbox) isMissing(id probes.ID) bool {
+	s := m.agent.state
+	if x, found := s.findExtra(id); found {
+		return x.Kind.IsAddressTest() && s.routes[x.Route].mailbox == m
+	}
+
+	c, found, err := m.findCanary(id)
+	if err != nil || !found || c.Outcome.HasArrived() {
+		return false
+	}
+	r := s.findRoute(c)
+	return r != nil && r.mailbox == m
 }
 
 // verifyTags returns the canary of the mail's first tag that this agent has made.

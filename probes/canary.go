@@ -111,6 +111,9 @@ type Canary struct {
 	Hops    []Hop       `json:"hops,omitempty"`    // from Received, newest last
 	Auth    AuthResults `json:"auth,omitzero"`     // the receiver's SPF, DKIM and DMARC results
 
+	// IsMisfiled is set if Folder is none that the configuration names, nor a junk folder, so that a search has found it.
+	IsMisfiled bool `json:"misfiled,omitempty"`
+
 	TLS    TLSFacts `json:"tls,omitzero"`     // of the submission
 	Egress string   `json:"egress,omitempty"` // local address of the submission
 	Server string   `json:"server,omitempty"` // remote address of the submission, IPv4 or IPv6

@@ -121,7 +121,7 @@ func (c *run) warnOfJunkFolders(results []Result) {
 	for i, r := range c.opt.Routes {
 		if c.mailboxes[r.Mailbox].lacksJunk.Swap(false) {
 			results[i].addWarning("no junk folder was found in the mailbox " + r.Mailbox + ", so a test message that is " +
-				"filed as spam would look lost, and could raise an alert. If it has one, add `junk: NAME` to that account")
+				"filed as spam is found only once it is overdue. If it has one, add `junk: NAME` to that account")
 		}
 	}
 }

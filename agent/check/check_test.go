@@ -252,3 +252,12 @@ func TestUnreadMailIsUnknown(t *testing.T) {
 		})
 	}
 }
+
+func TestMailInAnotherFolderFailsTheCheck(t *testing.T) {
+	results, table := checked(t, nil, func(p *mailsim.Provider) { p.Set(mailsim.SortInto("Trash")) })
+	for _, r := range results {
+		if r.OK || r.Outcome != probes.Delivered || !strings.Contains(table, "into the folder Trash") {
+			t.Errorf("want a failure that names the folder: %+v\n%s", r, table)
+		}
+	}
+}

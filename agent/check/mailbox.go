@@ -141,6 +141,10 @@ func (c *run) newHandler(name string, m *mailbox) reader.Handler {
 			}
 			return time.Time{}
 		},
+		IsMissing: func(id probes.ID) bool {
+			fl, isSent := c.awaited.Load(id)
+			return isSent && fl.(*inFlight).mailbox == name && !fl.(*inFlight).wasSeen.Load()
+		},
 		LacksJunk: func() { m.lacksJunk.Store(true) },
 		LoggedIn:  func(tls probes.TLSFacts) { m.tls.Store(&tls) },
 		Scanned: func(_, unread time.Time) {
@@ -184,6 +188,7 @@ func (c *run) dispatchSighting(s reader.Sighting) (own bool) {
 		case s.LacksAttachment():
 			fl.isIncomplete.Store(true)
 		case !s.Sent:
+			fl.wasSeen.Store(true)
 			select {
 			case fl.seen <- s:
 			default: // a second copy

@@ -25,7 +25,9 @@ type inFlight struct {
 	seen               chan reader.Sighting // capacity 1
 	attachmentDeadline time.Time            // zero unless it is a content canary
 	isIncomplete       atomic.Bool          // it was seen without its attachment
+	wasSeen            atomic.Bool          // complete, or as a bounce
 
+	mailbox   string
 	sent      time.Time
 	recipient string
 	bounce    atomic.Pointer[message.UnverifiedBounce] // the newest that names the recipient
@@ -52,7 +54,7 @@ func (c *run) checkRoute(ctx context.Context, r agent.Route) Result {
 		return res
 	}
 
-	fl := &inFlight{seen: make(chan reader.Sighting, 1), sent: canary.Sent, recipient: message.To}
+	fl := &inFlight{seen: make(chan reader.Sighting, 1), mailbox: r.Mailbox, sent: canary.Sent, recipient: message.To}
 	if canary.IsContent {
 		fl.attachmentDeadline = canary.Sent.Add(c.opt.Deadline)
 	}
@@ -119,6 +121,10 @@ func (c *run) waitForCanary(
 	ctx context.Context, r agent.Route, message message.Message, sub smtp.Result, fl *inFlight, res *Result,
 ) {
 	c.mailboxes[r.Mailbox].Expect(c.opt.Deadline)
+	for _, wait := range []time.Duration{min(reader.Patience, c.opt.Deadline/3), c.opt.Deadline * 3 / 4} {
+		defer time.AfterFunc(wait, c.mailboxes[r.Mailbox].Scan).Stop() // it may be in another folder
+	}
+
 	select {
 	case s := <-fl.seen:
 		if s.DSN != nil {
@@ -208,7 +214,7 @@ func (c *run) recordArrival(
 	res.Auth = auth.String()
 
 	res.Outcome = probes.Delivered
-	res.OK = !s.Junk
+	res.OK = !s.Junk && !s.IsMisfiled
 	res.Stage = probes.StageNone
 	res.Error = "" // of a refusal after DATA
 	res.Hint = ""
@@ -220,6 +226,11 @@ func (c *run) recordArrival(
 		if message.Canary.IsContent {
 			res.Hint = "find out which filter objects to the link or the attachment, since it may stop your users' mail too"
 		}
+	}
+	if s.IsMisfiled {
+		res.Error = "transit: delivered, but into the folder " + probes.Clean(s.Folder)
+		res.Hint = "find the rule or filter that puts it there. If it belongs there, " +
+			"list that folder after the inbox in `folders` of the account " + r.Mailbox + ", or set it as its `junk`"
 	}
 	c.reportStep(Step{r.Name, probes.StageTransit, transit, nil})
 

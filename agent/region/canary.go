@@ -33,6 +33,7 @@ func (g *Region) finish(now time.Time, fl *flight) {
 		r.stalled = time.Time{}
 	}
 	r.bounce = Trouble{}
+	r.misfiling.recordArrival(fl.Canary, g.timing)
 	if !fl.IsContent { // a sandbox adds hops, and may break signatures
 		g.learnPath(now, r, fl.Canary)
 	}

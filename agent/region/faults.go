@@ -56,7 +56,7 @@ func (all *Faults) addFor(part vote.Part, name string, t Trouble, routes ...*rou
 // byUrgency is the order of the faults in a report, which has room for only a few.
 var byUrgency = []vote.Part{
 	vote.PartPath, vote.PartMailbox, vote.PartRoute, vote.PartPort, vote.PartControl, vote.PartSlow, vote.PartScan,
-	vote.PartCleanup, vote.PartAddress, vote.PartCertificate, vote.PartReserve, vote.PartClue,
+	vote.PartCleanup, vote.PartAddress, vote.PartCertificate, vote.PartReserve, vote.PartFolder, vote.PartClue,
 }
 
 // Faults adds the region's faults to those that the caller has found, and returns them with the most urgent first.
@@ -100,6 +100,7 @@ func (g *Region) addMailboxFaults(all *Faults, m *mailbox) {
 	if m.Refusal.IsZero() && !m.IsPort {
 		all.addFor(vote.PartScan, m.Name, m.Failure, affected...)
 	}
+	all.Add(vote.PartFolder, m.Name, m.misfilingTrouble())
 }
 
 func (g *Region) addRouteFaults(all *Faults, r *route) {

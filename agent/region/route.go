@@ -22,6 +22,7 @@ type route struct {
 	greylist   greylist
 	refusal    Trouble // of its account, by the submission server
 	bounce     Trouble // the newest unverified one since the last arrival
+	misfiling  misfiling
 	certExpiry time.Time
 	control    controlAddress
 }

@@ -205,6 +205,7 @@ func (t *tracker) recordSighting(fl *flight, s reader.Sighting) change {
 	}
 	fl.Seen = s.At
 	fl.Folder = s.Folder
+	fl.IsMisfiled = s.IsMisfiled
 	fl.Hops = s.Fields().Hops()
 	fl.ArrivedMessageID = s.Fields().ReplacedMessageID(fl.ID)
 	fl.Auth, _ = s.Fields().AuthResults(s.AuthservID)
@@ -215,8 +216,9 @@ func (t *tracker) recordSighting(fl *flight, s reader.Sighting) change {
 		fl.Transit = max(0, arrived.Sub(fl.Accepted))
 	}
 
+	wasMissed := fl.Outcome == probes.Lost && !s.IsMisfiled
 	switch {
-	case fl.Outcome == probes.Lost || fl.Outcome == probes.Bounced || fl.Latency > t.deadlineOf(fl.Canary):
+	case wasMissed || fl.Outcome == probes.Bounced || fl.Latency > t.deadlineOf(fl.Canary):
 		t.setOutcome(fl, s.At, probes.Late, probes.StageTransit)
 	case s.Junk:
 		t.setOutcome(fl, s.At, probes.Junked, probes.StageNone)
@@ -228,14 +230,16 @@ func (t *tracker) recordSighting(fl *flight, s reader.Sighting) change {
 
 // arrivalTime returns when a mail has arrived. That lies between the last scan that missed it and its sighting.
 // If those are far apart, our reading may have been slow or down, which is not the mail's time. The server's
-// date then decides. Without a usable one, only the time counts for which the mail was seen to be absent.
+// date then decides. Without a usable one, only the time counts for which the mail was seen to be absent. No scan
+// has seen that of misfiled mail.
 func (t *tracker) arrivalTime(fl *flight, s reader.Sighting) time.Time {
 	start := fl.AttemptStart()
 	absent := instant.Max(instant.Max(start, fl.Accepted), s.Absent)
-	if scans := t.scans[fl.mailbox]; !start.Before(scans.unread) {
+	if scans := t.scans[fl.mailbox]; !start.Before(scans.unread) && !s.IsMisfiled {
 		absent = instant.Max(absent, scans.complete)
 	}
-	if fl.Outcome == probes.Lost || fl.IsUnaccounted() && s.Absent.IsZero() {
+	hasMissedDeadline := fl.Outcome == probes.Lost || fl.IsUnaccounted() && s.Absent.IsZero()
+	if hasMissedDeadline && !s.IsMisfiled {
 		absent = instant.Max(absent, start.Add(t.deadlineOf(fl.Canary)))
 	}
 

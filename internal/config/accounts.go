@@ -84,11 +84,12 @@ type Account struct {
 	Reuse bool `yaml:"reuse,omitempty"`
 
 	// Folders are the folders in which a test message counts as delivered. With Graph, a folder is a well-known name or
-	// an ID. Default: INBOX.
+	// an ID. The other folders are searched when a message is missing, and one that is found there gives a ticket.
+	// Default: INBOX.
 	Folders []string `yaml:"folders,omitempty"`
 
-	// Junk is the spam folder. A test message there counts as junked. Default: the folder that the server marks as
-	// \Junk (RFC 6154), else one with a common name.
+	// Junk is the spam folder. A test message there counts as junked. Default: the folders that the server marks as
+	// \Junk (RFC 6154), else those with a common name.
 	Junk string `yaml:"junk,omitempty"`
 
 	// Sent is the folder in which the provider saves submitted mail. The agent deletes its own test messages there, so

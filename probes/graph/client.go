@@ -2,8 +2,9 @@
 // AUTH or IMAP. It takes the configurations of the packages smtp and reader, and returns their types.
 //
 // It follows the reference at learn.microsoft.com/graph/api and needs four calls: user-sendmail,
-// message-delta, message-get and message-permanentdelete. It dials only the configured host and
-// follows no redirect, so no answer can send the token elsewhere.
+// message-delta, message-get and message-permanentdelete. The search for a missing canary adds
+// user-list-messages and mailfolder-get. It dials only the configured host and follows no redirect,
+// so no answer can send the token elsewhere.
 package graph
 
 import (

@@ -42,6 +42,7 @@ type Mailbox struct {
 	folders  []*folder // the inbox first, sent mail last
 	lastUID  uint32    // numbers the sightings
 	withheld withheld
+	search   search
 }
 
 // NewMailbox returns a mailbox that Run watches. It needs Address (see probes.GraphServer),
@@ -119,6 +120,7 @@ func (m *Mailbox) watch(ctx context.Context, scanned func()) *failure {
 			return f
 		}
 		scanned()
+		m.searchStrays(ctx)
 
 		for last := time.Now(); m.waitForPoll(ctx, last); {
 			began := time.Now()
@@ -168,6 +170,9 @@ func (m *Mailbox) scan(ctx context.Context) *failure {
 	isWanted := m.scanWanted
 	m.scanWanted = false
 	m.mu.Unlock()
+	if isWanted {
+		m.recorder.RecordScanRequest()
+	}
 	if isWanted && m.recorder.NeedsLogin() {
 		m.startAfresh()
 	}

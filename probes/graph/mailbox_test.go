@@ -55,6 +55,7 @@ func (w *world) watchShared(shared bool) *watched {
 			return []bool{slices.ContainsFunc(s[0].Tags, func(tag string) bool { _, ok := ownKey.Verify(tag); return ok })}
 		},
 		AttachmentDeadline: attachmentDeadline,
+		IsMissing:          m.isMissing,
 		Kept:               func() bool { return !m.diskFull.Load() },
 		Scanned:            func(began, unread time.Time) { m.record(func() { m.log.began, m.log.unread = began, unread }) },
 		Reset:              func(string) { m.record(func() { m.log.reset = time.Now() }) },

@@ -25,6 +25,7 @@ type failure struct {
 	noFolder     bool // the server says that the folder does not exist
 	skipsMessage bool // a message broke our parser or the server, and readBatch is isolating it
 	wantsLogin   bool // nothing has failed: the session ends so that a new one checks an absence
+	isOfSearch   bool // the search of the stray folders has broken the connection, which says nothing about the mailbox
 
 	unexplained string // the server's words, if it refuses the login with neither a response code nor a known phrase
 }

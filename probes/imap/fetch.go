@@ -82,7 +82,7 @@ func (s *session) postponeWithheld(ctx context.Context, f *folder, uid imap.UID,
 		"folder", probes.Clean(f.Name), "uid", uid, "for", age, "err", cause)
 
 	justTimedOut := age >= s.m.cfg.Watchdog && age < 2*s.m.cfg.Watchdog
-	if cause.refused && uid == f.last && justTimedOut {
+	if cause.refused && uid == f.last && justTimedOut && f.Role != reader.Stray {
 		s.m.saveTranscript(ctx, s.tap, cause)
 		s.m.recorder.RecordFailure(cause.probe)
 		s.nextScan = time.Now()

@@ -308,7 +308,7 @@ func TestServerWantsAName(t *testing.T) {
 }
 
 func TestJunkRank(t *testing.T) {
-	junk := specialUses[0]
+	junk := junkUse
 	order := []*imap.ListData{
 		{Mailbox: "Unerwünscht", Attrs: []imap.MailboxAttr{imap.MailboxAttrJunk}},
 		{Mailbox: "INBOX.Junk", Delim: '.'},

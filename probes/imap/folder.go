@@ -24,6 +24,7 @@ type folder struct {
 	validity   uint32     // UIDVALIDITY; 0: never selected
 	last       imap.UID   // all messages up to here were listed
 	next       imap.UID   // UIDNEXT at the last scan
+	count      uint32     // of its messages, when it was last selected
 	unread     []unread   // ascending
 	suspect    imap.UID   // an unread message from here on makes its batch fail; 0: none
 	oldestLeft imap.UID   // the next process must read from here on: see leaveForNextProcess; 0: none
@@ -31,6 +32,10 @@ type folder struct {
 	deletions  []deletion // the next one first
 	scanned    bool       // by this process
 	sparse     bool       // the server skipped UIDs before the newest mail
+
+	// Of a stray folder.
+	searched time.Time // when a search last came to it
+	breaks   int       // how many times in a row it has broken the connection
 }
 
 // unread is a message that the server has listed but not returned yet. It may be any mail that
@@ -193,6 +198,12 @@ func (f *folder) unreadDue() (due time.Time, ok bool) {
 		}
 	}
 	return due, ok
+}
+
+// isFetchDue reports whether unreadDue has come.
+func (f *folder) isFetchDue(now time.Time) bool {
+	due, ok := f.unreadDue()
+	return ok && !now.Before(due)
 }
 
 // unreadSince returns the time before which sent mail may be here unread, or zero.

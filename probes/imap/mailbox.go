@@ -3,7 +3,7 @@
 //
 // It waits in IDLE, but polls with NOOP while a canary is expected, because IDLE notifications
 // can be late: Dovecot's are by half a second. A canary counts as missing only after a
-// complete scan of all folders by a new login (Handler.Proven).
+// complete scan of the watched folders by a new login (Handler.Proven). The other folders are then searched for it.
 package imap
 
 import (
@@ -39,9 +39,11 @@ type Mailbox struct {
 	// Owned by Run's goroutine, and kept from one connection to the next.
 	recorder     *reader.Recorder
 	inbox        *folder
-	others       []*folder     // all but the inbox
-	unlisted     reader.Folder // stands for the folders that a failed LIST has not found
-	canQuota     bool          // false once GETQUOTAROOT has failed
+	others       []*folder          // all but the inbox
+	unlisted     reader.Folder      // stands for the folders that a failed LIST has not found
+	strays       map[string]*folder // the folders that the last search has listed, by name
+	unsearched   []*folder          // those that it has yet to come to
+	canQuota     bool               // false once GETQUOTAROOT has failed
 	warnedNoJunk bool
 	throttled    time.Time // when the server last said that it slows us down
 }
@@ -94,6 +96,8 @@ func (m *Mailbox) Run(ctx context.Context) error {
 		case err.lost && up >= stableAfter:
 			// Healthy servers restart and drop idle clients. The next attempt decides.
 			m.cfg.Log.Info("connection lost, connecting again", "err", err)
+		case err.isOfSearch:
+			sleep(ctx, usual.InitialInterval, nil)
 		case err.skipsMessage:
 			m.cfg.Log.Info("cannot fetch a message: connecting again to skip it", "err", err)
 			sleep(ctx, usual.InitialInterval, nil)
@@ -175,12 +179,15 @@ func (m *Mailbox) Scan() {
 	m.wakeWatcher()
 }
 
-// takeScanRequest reports whether a scan was requested, and clears the request.
+// takeScanRequest reports whether a scan was requested, and clears the request. Only Run's goroutine may call it.
 func (m *Mailbox) takeScanRequest() bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	yes := m.scan
 	m.scan = false
+	if yes {
+		m.recorder.RecordScanRequest()
+	}
 	return yes
 }
 

@@ -11,6 +11,7 @@ import (
 	"github.com/emersion/go-imap/v2"
 	"github.com/emersion/go-imap/v2/imapclient"
 
+	"mailquorum/probes"
 	"mailquorum/probes/guard"
 	"mailquorum/probes/reader"
 )
@@ -76,7 +77,10 @@ func (s *session) selectAndScan(ctx context.Context, f *folder) error {
 // scanOtherFolder scans a folder other than the inbox, unless it rests after a failure. It returns
 // a failure that fails the mailbox or has broken the connection.
 func (s *session) scanOtherFolder(ctx context.Context, other *folder) error {
-	if other.IsResting() {
+	switch {
+	case other.Role == reader.Stray:
+		return s.scanStray(ctx, other)
+	case other.IsResting():
 		return nil
 	}
 
@@ -90,10 +94,15 @@ func (s *session) scanOtherFolder(ctx context.Context, other *folder) error {
 		return nil
 	}
 
-	switch f := asFailure(err); {
+	f := asFailure(err)
+	isForbidden := f.noFolder || f.probe.Outcome == probes.AuthFailed || f.probe.Outcome == probes.Policy
+	switch {
 	case ctx.Err() != nil, f.skipsMessage:
+	case f.refused && isForbidden && s.m.isSpareJunk(other):
+		s.m.stopWatching(other)
+		return nil
 	case f.noFolder && other.discovered && other.Role == reader.Junk: // the next session searches again
-		s.m.others = slices.DeleteFunc(s.m.others, func(o *folder) bool { return o == other })
+		s.m.stopWatching(other)
 	case !s.m.recorder.RecordFolder(&other.Folder, f.probe) && f.refused:
 		return nil
 	}
@@ -108,12 +117,14 @@ func (s *session) scanAndReturn(ctx context.Context, f *folder) error {
 	return s.selectAndScan(ctx, s.m.inbox)
 }
 
-// selectFolder selects the folder, and resets it if it was recreated or emptied.
+// selectFolder selects the folder, and resets it if it was recreated or emptied. A stray folder is opened only for
+// reading, unless our canaries are there.
 func (s *session) selectFolder(f *folder) error {
 	var d *imap.SelectData
 	s.opening = f
+	s.isReadOnly = f.Role == reader.Stray && len(f.deletions) == 0
 	err := s.runCommand("select", guard.IMAPReply, func() (err error) {
-		d, err = s.client.Select(f.Name, nil).Wait()
+		d, err = s.client.Select(f.Name, &imap.SelectOptions{ReadOnly: s.isReadOnly}).Wait()
 		return err
 	})
 	s.opening = nil
@@ -145,6 +156,7 @@ func (s *session) selectFolder(f *folder) error {
 		s.resetFolder(f, "emptied")
 	}
 	f.next = d.UIDNext
+	f.count = d.NumMessages
 	return nil
 }
 
@@ -186,6 +198,21 @@ func (s *session) scanFolder(ctx context.Context, f *folder, next imap.UID) erro
 	gone := int64(f.last-before) > int64(listed)
 	s.detectMissedMail(f, listed, gone)
 
+	if err := s.readUnread(ctx, f); err != nil {
+		return err
+	}
+	if wasBehind && len(f.unread) == 0 {
+		s.nextScan = time.Now() // report that the backlog is gone
+	}
+	if err := s.deleteDue(f); err != nil {
+		return err
+	}
+	s.m.savePlace(f)
+	return nil
+}
+
+// readUnread reads the listed messages of the selected folder, newest first, for about folderTime.
+func (s *session) readUnread(ctx context.Context, f *folder) error {
 	for began := time.Now(); time.Since(began) < folderTime; {
 		part := f.nextBatch(time.Now())
 		if len(part) == 0 {
@@ -200,14 +227,6 @@ func (s *session) scanFolder(ctx context.Context, f *folder, next imap.UID) erro
 			}
 		}
 	}
-
-	if wasBehind && len(f.unread) == 0 {
-		s.nextScan = time.Now() // report that the backlog is gone
-	}
-	if err := s.deleteDue(f); err != nil {
-		return err
-	}
-	s.m.savePlace(f)
 	return nil
 }
 
@@ -303,7 +322,7 @@ func (s *session) newUIDs(f *folder, width imap.UID) (l listing, err error) {
 }
 
 // uidsOf returns the UIDs of the set that exist, and their highest sequence number.
-func (s *session) uidsOf(set imap.UIDSet) (uids []imap.UID, newest uint32, err error) {
+func (s *session) uidsOf(set imap.NumSet) (uids []imap.UID, newest uint32, err error) {
 	err = s.runCommand("list of messages", guard.IMAPFetch, func() error {
 		cmd := s.client.Fetch(set, &imap.FetchOptions{UID: true})
 		for msg := cmd.Next(); msg != nil; msg = cmd.Next() {

@@ -20,6 +20,8 @@ type session struct {
 	exists   atomic.Pointer[existsResponse] // the last EXISTS since the folder was listed
 	selected *folder
 
+	isReadOnly bool // the selected folder
+
 	canIdle    bool
 	canDelete  bool
 	nextScan   time.Time

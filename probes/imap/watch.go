@@ -38,6 +38,10 @@ func (s *session) watchMailbox(ctx context.Context) error {
 			err = s.pollOtherFolders(ctx, age)
 		case s.hasDueWork(s.m.inbox, now):
 			err = s.scanFolder(ctx, s.m.inbox, 0)
+		case len(s.m.unsearched) > 0:
+			err = s.searchNextFolder(ctx)
+		case s.m.recorder.IsSearchDue():
+			err = s.beginSearch(ctx)
 		case expecting && mustPoll:
 			if sleep(ctx, min(s.m.pollPause(age), s.untilNextTask(now)), s.m.wake) {
 				err = s.poll(ctx)
@@ -70,9 +74,12 @@ func (s *session) scanForAbsence(ctx context.Context) error {
 	return f
 }
 
-// untilNextTask returns the time until the next scan, deletion or retry of a fetch.
+// untilNextTask returns the time until the next scan, search, deletion or retry of a fetch.
 func (s *session) untilNextTask(now time.Time) time.Duration {
 	next := s.nextScan
+	if due, ok := s.m.recorder.SearchTime(); ok && due.Before(next) {
+		next = due
+	}
 	for _, f := range append([]*folder{s.m.inbox}, s.m.others...) {
 		if due, ok := s.nextWorkTime(f); ok && due.Before(next) {
 			next = due
@@ -198,6 +205,9 @@ func (s *session) hasFolderChanged(f *folder) (bool, error) {
 	}
 	if err != nil {
 		return false, err
+	}
+	if f.Role == reader.Stray && d.UIDNext == 1 { // it has never had any mail
+		return false, nil
 	}
 	return d.UIDNext != f.next || d.UIDValidity != f.validity || d.UIDNext == 0, nil
 }
@@ -342,8 +352,8 @@ func (s *session) expunge(set imap.UIDSet) error {
 	return err
 }
 
-// isDeletionDue reports whether a deletion is due in the folder.
+// isDeletionDue reports whether a deletion is due in the selected folder.
 func (s *session) isDeletionDue(f *folder, now time.Time) bool {
 	due, ok := f.nextDeletionTime()
-	return s.canDelete && ok && !now.Before(due)
+	return s.canDelete && !s.isReadOnly && ok && !now.Before(due)
 }

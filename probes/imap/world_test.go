@@ -148,6 +148,7 @@ func (w *world) start(change func(*reader.Config)) {
 			return false
 		}),
 		AttachmentDeadline: attachmentDeadline,
+		IsMissing:          func(id probes.ID) bool { return !slices.Contains(w.own(), int(id[0])) },
 		Scanned: func(at, unread time.Time) {
 			w.mu.Lock()
 			defer w.mu.Unlock()

@@ -98,6 +98,12 @@ func (h Header) get(name string) string {
 // has reports whether a field with one of the names exists.
 func (h Header) has(names ...string) bool { return len(h.values(names...)) > 0 }
 
+// ShowsDelivery reports whether a mail has been delivered, and is not the copy that its sender's server has kept. Such
+// a copy has at most the Received field of its submission.
+func (h Header) ShowsDelivery() bool {
+	return len(h.values("received")) > 1 || h.has("delivered-to", "x-original-to", "envelope-to")
+}
+
 // tags returns the tags in the named fields.
 func (h Header) tags(names ...string) []string {
 	return probes.FindTags(strings.Join(h.values(names...), " "), probes.MaxTags)

@@ -32,7 +32,7 @@ type Config struct {
 	Mechanism string            // see probes.LoginMechanisms; default: the best that the server offers
 
 	Folder string // that canaries arrive in; default INBOX
-	// Junk is the spam folder. Default: the folder marked \Junk (RFC 6154), then one
+	// Junk is the spam folder. Default: the folders marked \Junk (RFC 6154), then those
 	// with a usual name, then none.
 	Junk string
 	// Folders are more folders to watch, into which filters may move canaries.

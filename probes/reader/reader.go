@@ -17,7 +17,8 @@ type Reader interface {
 	// from the same read position.
 	Run(ctx context.Context) error
 
-	// Scan requests a complete scan of all folders, which proves that mail is absent. That may take a new login.
+	// Scan requests a complete scan of the watched folders, which proves that mail is absent. That may take a new login.
+	// A search of the mailbox's other folders follows.
 	Scan()
 
 	// Expect announces a canary that was just accepted and will probably arrive within likely.
@@ -45,6 +46,10 @@ type Handler struct {
 	// AttachmentDeadline returns until when a content canary of ours may still get its attachment, which may be
 	// in the past. It returns zero for any other canary. See Sighting.LacksAttachment.
 	AttachmentDeadline func(probes.ID) time.Time
+
+	// IsMissing reports whether a canary of ours was sent to this mailbox, and has not arrived. Of the mail in a folder
+	// with the role Stray, Seen receives only such canaries.
+	IsMissing func(probes.ID) bool
 
 	// Kept reports whether the outcomes of all seen canaries are on disk. The mailbox
 	// deletes nothing while it returns false.
@@ -97,6 +102,9 @@ func (h Handler) withDefaults() Handler {
 	}
 	if h.AttachmentDeadline == nil {
 		h.AttachmentDeadline = func(probes.ID) time.Time { return time.Time{} }
+	}
+	if h.IsMissing == nil {
+		h.IsMissing = func(probes.ID) bool { return false }
 	}
 	if h.Kept == nil {
 		h.Kept = func() bool { return true }

@@ -34,7 +34,12 @@ const (
 	Junk              // or here, if a filter takes them for spam
 	Other             // a rule may move them here
 	Sent              // it holds copies, and nothing arrives there
+	Stray             // any other folder of the mailbox: see search.go
 )
+
+// mayHideMail reports whether a canary may be among the mail of such a folder that the reader has not read. A stray
+// folder could hold one too, but its trouble must never hide an outage.
+func (r Role) mayHideMail() bool { return r != Sent && r != Stray }
 
 // Folder is the state of a watched folder that does not depend on the protocol.
 type Folder struct {
@@ -43,6 +48,7 @@ type Folder struct {
 
 	failingSince time.Time // zero: it works
 	retryAt      time.Time
+	misfiled     time.Time // when a missing canary was last found in this stray folder
 }
 
 // Folders returns the folders that a configuration names: the inbox first, sent mail last.
@@ -70,7 +76,7 @@ func (f *Folder) IsResting() bool { return time.Now().Before(f.retryAt) }
 // when the newest message was listed that the reader has not fetched.
 func (f *Folder) UnreadBefore(listed time.Time) time.Time {
 	switch {
-	case f.Role == Sent:
+	case !f.Role.mayHideMail():
 		return time.Time{}
 	case !f.failingSince.IsZero():
 		return time.Now()
@@ -86,6 +92,7 @@ type Recorder struct {
 	h   Handler
 
 	login            login
+	search           search
 	foreign          time.Time // when the newest canary of another agent, or of a check, arrived
 	missed           time.Time // when we last noticed that mail vanished unseen, or skipped some
 	hasRested        bool      // since the last complete scan
@@ -123,10 +130,11 @@ func (r *Recorder) RecordMail(f *Folder, mails []Sighting) []Owner {
 		s.Folder = f.Name
 		s.Junk = f.Role == Junk
 		s.Sent = f.Role == Sent
+		s.IsMisfiled = f.Role == Stray
 		if f.Role == Inbox && r.login.quiet.Before(s.At) {
 			s.Absent = r.login.quiet
 		}
-		if r.login.hasScanned && f.Role != Sent {
+		if r.login.hasScanned && f.Role.mayHideMail() {
 			r.login.shownMail = Latest(r.login.shownMail, s.At)
 		}
 		s.identify(r.cfg)
@@ -135,13 +143,17 @@ func (r *Recorder) RecordMail(f *Folder, mails []Sighting) []Owner {
 	}
 
 	owners := make([]Owner, len(mails))
-	for i, isOwn := range r.h.Seen(mails) {
-		r.login.hasFound = r.login.hasFound || isOwn && f.Role != Sent
+	for i, isOwn := range r.showMail(f, mails) {
+		if isOwn && f.Role != Sent {
+			r.login.hasFound = true
+			r.search.pause = 0
+		}
 		switch s := &mails[i]; {
 		case isOwn && s.canDelete(r.cfg.Senders):
 			owners[i] = Ours
 		case isOwn:
 			owners[i] = Quoted
+		case f.Role == Stray:
 		case len(s.Tags) > 0, s.DSN != nil && len(s.DSN.Tags) > 0:
 			owners[i] = OtherAgent
 			r.foreign = Latest(r.foreign, instant.Min(cmp.Or(s.Internal, s.At), s.At))
@@ -156,18 +168,22 @@ func (r *Recorder) IsContent(f *Folder, tags []string) bool {
 }
 
 func (r *Recorder) attachmentDeadline(f *Folder, tags []string) time.Time {
-	if f.Role == Sent {
-		return time.Time{}
+	if id, isOurs := r.verifyTags(tags); isOurs && f.Role != Sent {
+		return r.h.AttachmentDeadline(id)
 	}
+	return time.Time{}
+}
 
+// verifyTags returns the canary of the first tag that one of our keys has made.
+func (r *Recorder) verifyTags(tags []string) (probes.ID, bool) {
 	for _, tag := range tags {
 		for _, key := range r.cfg.Keys {
 			if id, ok := key.Verify(tag); ok {
-				return r.h.AttachmentDeadline(id)
+				return id, true
 			}
 		}
 	}
-	return time.Time{}
+	return probes.ID{}, false
 }
 
 // RecordVanished records that mail left a folder before we saw it, and reports whether that counts as
@@ -177,7 +193,7 @@ func (r *Recorder) RecordVanished(f *Folder) bool {
 	if r.cfg.LastCheck != nil {
 		r.foreign = Latest(r.foreign, instant.Min(r.cfg.LastCheck(), time.Now()))
 	}
-	if f.Role == Sent || r.hasRested || r.cfg.Shared || time.Since(r.foreign) <= sharedFor {
+	if !f.Role.mayHideMail() || r.hasRested || r.cfg.Shared || time.Since(r.foreign) <= sharedFor {
 		return false
 	}
 
@@ -190,7 +206,7 @@ func (r *Recorder) RecordVanished(f *Folder) bool {
 // RecordSkipped records that the reader will never read some of a folder's mail, because there is more
 // than it can remember, or the server lists it wrongly. Any mail that was sent before now counts as unread.
 func (r *Recorder) RecordSkipped(f *Folder) {
-	if f.Role == Sent {
+	if !f.Role.mayHideMail() {
 		return
 	}
 
@@ -213,7 +229,7 @@ func (r *Recorder) WarnWithheld(f *Folder, reason string) {
 
 // RecordReset records that a folder was recreated or emptied.
 func (r *Recorder) RecordReset(f *Folder, reason string) {
-	if f.Role != Sent {
+	if f.Role.mayHideMail() {
 		r.h.Reset(probes.Clean(f.Name) + ": " + reason)
 	}
 }
@@ -305,6 +321,6 @@ func Latest(a, b time.Time) time.Time {
 
 // RecordNoJunk records that the server has no folder that can be recognized as the junk folder.
 func (r *Recorder) RecordNoJunk() {
-	r.cfg.Log.Warn("no junk folder found: test messages filed as spam will not be seen")
+	r.cfg.Log.Warn("no junk folder found: test messages filed as spam will be seen only once they are overdue")
 	r.h.LacksJunk()
 }

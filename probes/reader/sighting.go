@@ -13,6 +13,7 @@ type Sighting struct {
 	Folder     string // as the server calls it
 	Junk       bool   // Folder is the junk folder
 	Sent       bool   // Folder holds sent mail: this is a copy, not an arrival
+	IsMisfiled bool   // Folder has the role Stray, so the message may have been there during earlier scans
 
 	UID         uint32    // RFC 9051 section 2.3.1.1
 	UIDValidity uint32    // RFC 9051 section 2.3.1.1

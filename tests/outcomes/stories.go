@@ -187,6 +187,8 @@ var Stories = []Story{
 		{Outcome: probes.Late, Stage: probes.StageTransit}}},
 	{Row: "junked", Name: "junked", Acts: []Act{
 		{Switch: "junk", Outcome: probes.Junked, Votes: Ticket}}},
+	{Row: "in another folder", Name: "sorted into another folder", Not: map[string]string{Real: fromMailtest}, Acts: []Act{
+		{Switch: "sort Trash", Outcome: probes.Delivered, Votes: Up}}},
 	{Row: "bounced", Name: "bounced", Acts: []Act{
 		{Switch: "bounce", Outcome: probes.Bounced, Stage: probes.StageTransit, Votes: Down}}},
 	{Row: "5xx policy", Name: "bounced for a blocked tenant, and rewritten",

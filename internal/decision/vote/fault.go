@@ -45,6 +45,9 @@ const (
 	// PartCertificate means that a mail server's certificate expires soon. The name is that server, and the reason is a
 	// whole clause.
 	PartCertificate
+	// PartFolder means that canaries arrive in a folder that nobody has named. The name is the mailbox's account, and the
+	// reason is that folder.
+	PartFolder
 )
 
 // IsAccount reports whether the fault is a refusal of one of our accounts.
@@ -72,6 +75,7 @@ func (f Fault) PartName() string {
 		PartMailbox: "mailbox ",
 		PartScan:    "mailbox ",
 		PartCleanup: "mailbox ",
+		PartFolder:  "mailbox ",
 		PartRoute:   "route ",
 		PartClue:    "route ",
 		PartPort:    "port ",
@@ -102,6 +106,8 @@ func (f Fault) String() string {
 			" has no reserve left for follow-up messages, so an alert would come later than usual"
 	case PartCleanup:
 		s = "old test messages in " + f.PartName() + " cannot be deleted"
+	case PartFolder:
+		s = "test messages to " + f.PartName() + " arrive in another folder"
 	case PartPort:
 		s = f.PartName() + " receives no mail"
 	case PartPath, PartClue:

@@ -91,9 +91,8 @@ func (t *Tenant) openMailbox() {
 	t.mailboxes.Store(t.user, t)
 
 	t.handle("POST", "sendMail", t.sendMail)
-	t.handle("GET", "mailFolders/inbox", func(w http.ResponseWriter, _ *http.Request) {
-		writeJSON(w, http.StatusOK, map[string]string{"id": "AAMkAGI2"})
-	})
+	t.handle("GET", "mailFolders/{name}", describeFolder)
+	t.handle("GET", "messages", t.listMessages)
 	t.handle("GET", "mailFolders/{folder}/messages/delta", t.listChanges)
 	t.handle("GET", "messages/{id}/$value", t.getMIME)
 	remove := func(w http.ResponseWriter, r *http.Request) {
@@ -243,6 +242,8 @@ func (t *Tenant) sendMail(w http.ResponseWriter, r *http.Request) {
 		folder = ""
 	case "junk":
 		folder = "junkemail"
+	case "sort":
+		folder = argument
 	case "late", "slow":
 		delay = must(time.ParseDuration(argument))
 	case "sandbox", "quarantine", "strip", "junk-attachments", "dynamic-delivery", "dynamic-in-place", "dynamic-unlisted":
@@ -374,7 +375,7 @@ func (t *Tenant) ExpireLinks() {
 	t.epoch++
 }
 
-// Put stores a message in a well-known folder, and returns its ID.
+// Put stores a message in a folder, which has its well-known name if it has one, and returns its ID.
 func (t *Tenant) Put(folder string, mime []byte) string {
 	t.mu.Lock()
 	defer t.mu.Unlock()

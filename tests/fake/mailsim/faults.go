@@ -43,6 +43,7 @@ const (
 	delay    = "delay"
 	answer   = "answer"
 	returned = "return"
+	sorted   = "sort"
 	sandbox  = "sandbox"
 	dynamic  = "dynamic-delivery"
 )
@@ -52,6 +53,9 @@ func RcptReply(reply string) Mode { return Mode{name: answer, reply: reply} }
 
 // Return rewrites a mail and bounces it with a reply such as "550 5.7.708 denied", as Exchange does.
 func Return(reply string) Mode { return Mode{name: returned, reply: reply} }
+
+// SortInto delivers to a folder, such as one from Provider.CreateFolder.
+func SortInto(folder string) Mode { return Mode{name: sorted, reply: folder} }
 
 // LateDelivery delivers d later than usual.
 func LateDelivery(d time.Duration) Mode { return Mode{name: late, after: d} }
@@ -72,7 +76,7 @@ func (m Mode) String() string {
 	switch m.name {
 	case late, slow, greylist, delay, sandbox, dynamic:
 		return m.name + " " + m.after.String()
-	case answer, returned:
+	case answer, returned, sorted:
 		return m.name + " " + m.reply
 	}
 	return cmp.Or(m.name, "normal")
@@ -85,6 +89,8 @@ func ParseMode(s string) (Mode, error) {
 		m := Mode{name: name, reply: arg}
 		_, err := m.parseReply()
 		return m, err
+	case sorted:
+		return SortInto(arg), nil
 	case late, slow, greylist, delay, sandbox, dynamic:
 		if d, err := time.ParseDuration(arg); err == nil && d >= 0 {
 			return Mode{name: name, after: d}, nil

@@ -40,6 +40,7 @@ type account struct {
 
 	mu       sync.Mutex
 	password string
+	folders  []imap.ListData
 	changed  chan struct{} // closed and replaced at every change
 }
 
@@ -47,6 +48,7 @@ func newAccount(u User) *account {
 	a := &account{
 		name:     u.Name,
 		password: u.Password,
+		folders:  slices.Clone(folders),
 		user:     imapmemserver.NewUser(u.Name, u.Password),
 		changed:  make(chan struct{}),
 	}
@@ -83,6 +85,25 @@ func (p *Provider) Put(user, folder string, raw []byte) error {
 		return err
 	}
 	return p.put(a, folder, raw, "", time.Now())
+}
+
+// CreateFolder gives a user a further folder, with those attributes.
+func (p *Provider) CreateFolder(user, folder string, attrs ...imap.MailboxAttr) error {
+	a, err := p.accountByName(user)
+	if err != nil {
+		return err
+	}
+
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.folders = append(a.folders, imap.ListData{Mailbox: folder, Delim: '/', Attrs: attrs})
+	return a.user.Create(folder, nil)
+}
+
+func (a *account) listFolders() []imap.ListData {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return slices.Clone(a.folders)
 }
 
 // RecreateFolder deletes and creates a folder, which changes its UIDVALIDITY. It closes
@@ -196,13 +217,13 @@ func (p *Provider) pause(d time.Duration, stop <-chan struct{}) bool {
 	return false
 }
 
-// List lists the standard folders, always with their special use.
+// List lists the account's folders, always with their special use.
 func (s *imapSession) List(w *imapserver.ListWriter, ref string, patterns []string, options *imap.ListOptions) error {
 	if len(patterns) == 0 {
 		return s.UserSession.List(w, ref, patterns, options)
 	}
 
-	for _, data := range folders {
+	for _, data := range s.a.listFolders() {
 		matches := func(pattern string) bool { return imapserver.MatchList(data.Mailbox, data.Delim, ref, pattern) }
 		if !slices.ContainsFunc(patterns, matches) || options.SelectSpecialUse && data.Attrs == nil {
 			continue
