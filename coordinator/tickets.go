@@ -28,6 +28,7 @@ func (c *Coordinator) watchHealth(ctx context.Context) {
 			Roster:    nf.Node.Roster,
 			Receipts:  nf.pipeline.ListReceiptsForTickets(),
 			Zone:      nf.Zone,
+			Contacts:  nf.Contacts,
 			Incidents: nf.Store.IncidentsWith(incidentsShown, mayHaveTicket),
 
 			WaitingAlerts: nf.pipeline.ListWaitingAlerts(now),
@@ -35,7 +36,9 @@ func (c *Coordinator) watchHealth(ctx context.Context) {
 		}
 		view.Declared = c.followNotices(now, view.Incidents)
 		view.Incidents = c.records.Terms().AttributeAll(view.Incidents)
-		obstacles := listObstacles(nf.Node.Judge())
+		result := nf.Node.Judge()
+		view.Verdicts = result.Verdicts
+		obstacles := listObstacles(result)
 		for _, p := range nf.Node.Peers(now) {
 			view.Nodes = append(view.Nodes, health.Node{
 				Node:      p.Node,

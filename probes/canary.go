@@ -114,6 +114,10 @@ type Canary struct {
 	// IsMisfiled is set if Folder is none that the configuration names, nor a junk folder, so that a search has found it.
 	IsMisfiled bool `json:"misfiled,omitempty"`
 
+	// IsSenderReplaced is set if it is a domain's outbound mail, and has arrived with a From in another domain. So it has
+	// not met that domain's SPF, DKIM and rules.
+	IsSenderReplaced bool `json:"sender_replaced,omitempty"`
+
 	TLS    TLSFacts `json:"tls,omitzero"`     // of the submission
 	Egress string   `json:"egress,omitempty"` // local address of the submission
 	Server string   `json:"server,omitempty"` // remote address of the submission, IPv4 or IPv6

@@ -2,6 +2,7 @@ package check
 
 import (
 	"fmt"
+	"slices"
 
 	"mailquorum/internal/decision/blame"
 	"mailquorum/internal/roster"
@@ -28,6 +29,14 @@ func (r *Result) comparePath(paths []*roster.Path) {
 		}
 		r.Warning = gatewayWarning(path, route, findNamed(path, r.Hops))
 	}
+}
+
+// isOutbound reports whether a route is one on which a domain's mail leaves.
+func isOutbound(paths []*roster.Path, route string) bool {
+	return slices.ContainsFunc(paths, func(path *roster.Path) bool {
+		_, found := path.Route(route)
+		return found && path.Direction == roster.Outbound
+	})
 }
 
 // findNamed returns the providers whose servers the hops name, also those that the route should not cross.

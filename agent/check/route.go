@@ -232,6 +232,14 @@ func (c *run) recordArrival(
 		res.Hint = "find the rule or filter that puts it there. If it belongs there, " +
 			"list that folder after the inbox in `folders` of the account " + r.Mailbox + ", or set it as its `junk`"
 	}
+	if isOutbound(c.opt.Paths, r.Name) && s.Fields().IsFromOtherDomain(message.From, message.To) {
+		res.OK = false
+		res.Error = "transit: delivered, but with a sender in another domain than " + message.From +
+			", so the mail of that domain is not tested"
+		res.Hint = "let the account send from that alias: at Microsoft 365, run " +
+			"`Set-OrganizationConfig -SendFromAliasEnabled $true`, and at Google, add it under \"Send mail as\". " +
+			"Or give the domain a test mailbox of its own"
+	}
 	c.reportStep(Step{r.Name, probes.StageTransit, transit, nil})
 
 	for _, name := range r.Bounces {

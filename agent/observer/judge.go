@@ -82,6 +82,9 @@ func (o *Observer) judge(seen *observation.Observation) {
 		c.SetAside = seen.Excuse
 	} else if c.Outcome.HasArrived() {
 		c.HasFailed, c.SetAside = false, ""
+		if seen.IsSenderReplaced {
+			c.SetAside = excuse.Alias
+		}
 	}
 
 	if c.HasFailed != hadFailed || c.SetAside != earlier {

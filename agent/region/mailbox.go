@@ -57,6 +57,7 @@ func (g *Region) RecordSighting(now time.Time, c probes.Canary, mail reader.Sigh
 	case newCopy:
 		g.store(fl)
 	case newOutcome:
+		fl.IsSenderReplaced = mail.DSN == nil && r.isOutbound() && mail.Fields().IsFromOtherDomain(r.From, r.To)
 		g.finish(now, fl)
 	}
 	return effect == newCopy

@@ -63,6 +63,10 @@ func (r *route) accounts() observer.Accounts {
 	return observer.Accounts{Sender: r.Account, Mailbox: r.mailbox.Name}
 }
 
+func (r *route) isOutbound() bool {
+	return r.service.Path != nil && r.service.Path.Direction == roster.Outbound
+}
+
 func (r *route) login() observer.Login { return observer.Login{Account: r.Account} }
 
 // RouteOf returns the route of a canary, or false if the configuration no longer has it.

@@ -398,6 +398,8 @@ func (e joinedGap) label() string {
 		return wording.NameSome(e.regions, "region") + " did not run"
 	case excuse.Setup:
 		return "being set up"
+	case excuse.Alias:
+		return "sent from another domain"
 	case excuse.Network:
 		what = "the monitor's own network"
 	default:

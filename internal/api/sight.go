@@ -77,6 +77,8 @@ func (s Service) qualifyUp(g Region) Sight {
 		return SightChecking
 	case (s.IsFailing() || s.State == NotConfirmed) && !g.Vote.Arrived.After(s.Onset):
 		return SightOutdated
+	case s.IsSenderReplaced:
+		return SightCannotTest
 	case s.IsFailing() && quorum.IsMajority(votesUp, len(s.Regions)):
 		return SightChecking
 	}

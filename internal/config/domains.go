@@ -42,7 +42,8 @@ type Domain struct {
 	// of the two providers is holding it.
 	Bypass string `yaml:"bypass,omitempty"`
 
-	// Address is an alias of the account in this domain, if one account serves several. It may
+	// Address is an alias of the account in this domain, if one account serves several. The provider must let
+	// the account send from it, or else the domain's outbound mail is unknown. It may
 	// hold {tag}, like a route's recipient. Default: the account's address.
 	Address string `yaml:"address,omitempty"`
 

@@ -104,6 +104,16 @@ func (h Header) ShowsDelivery() bool {
 	return len(h.values("received")) > 1 || h.has("delivered-to", "x-original-to", "envelope-to")
 }
 
+// IsFromOtherDomain reports whether a mail that was sent between two addresses has arrived with a From in a third
+// domain. Providers put the mailbox's own address in the place of an alias. A From in the recipient's domain does not
+// count, since that is the work of the recipient's servers.
+func (h Header) IsFromOtherDomain(from, to string) bool {
+	domainOf := func(address string) string { return strings.ToLower(address[strings.LastIndexByte(address, '@')+1:]) }
+	arrived := addressIn(stripComments(h.get("from")))
+	domain := domainOf(arrived)
+	return strings.Contains(arrived, "@") && probes.ValidHost(domain) && domain != domainOf(from) && domain != domainOf(to)
+}
+
 // tags returns the tags in the named fields.
 func (h Header) tags(names ...string) []string {
 	return probes.FindTags(strings.Join(h.values(names...), " "), probes.MaxTags)

@@ -91,3 +91,23 @@ func TestAMalformedLineHidesNoField(t *testing.T) {
 		}
 	}
 }
+
+func TestIsFromOtherDomain(t *testing.T) {
+	for from, want := range map[string]bool{
+		"mailquorum <canary@shop.example>":              false,
+		"Canary <primary@SHOP.example>":                 false,
+		"canary@shop.example (not boss@parent.example)": false,
+		`"canary@shop.example" <relay@outside.example>`: false,
+		"canary@bücher.example":                         false,
+		"undisclosed":                                   false,
+		"":                                              false,
+		"Canary <canary@parent.example>":                true,
+		`"canary@shop.example" <canary@parent.example>`: true,
+		"canary@mail.shop.example":                      true,
+	} {
+		h := ParseHeader([]byte("From: " + from + "\r\n\r\n"))
+		if got := h.IsFromOtherDomain("canary@shop.example", "box@outside.example"); got != want {
+			t.Errorf("%q is from another domain = %t, want %t", from, got, want)
+		}
+	}
+}

@@ -21,6 +21,7 @@ package downtime
 //	p    Its password is refused.                 o  The region is off.
 //	s    It fails during the setup.               S  It takes 90 seconds during the setup.
 //	O    It is held like h, and set aside because the monitor's outside provider was failing.
+//	A    It arrives at once, but with a sender in another domain.
 //	u    The mailbox cannot be read.              v  The mailbox cannot be read, and that is set aside.
 //
 // The answer has the state at the end of each step:
@@ -216,6 +217,7 @@ var results = map[rune]Result{
 	'p': {Outcome: probes.AuthFailed, SetAside: excuse.Account},
 	's': {Outcome: probes.Lost, SetAside: excuse.Setup},
 	'S': {Outcome: probes.Delivered, SetAside: excuse.Setup},
+	'A': {Outcome: probes.Delivered, SetAside: excuse.Alias},
 	'u': {Outcome: probes.Failed, IsScan: true, HasFailed: true},
 	'v': {Outcome: probes.Failed, IsScan: true, SetAside: excuse.Account},
 	'o': {Outcome: probes.Unknown, IsScan: true, SetAside: excuse.Off},

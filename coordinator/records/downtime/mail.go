@@ -43,7 +43,8 @@ type canary struct {
 	*source
 	sent, latency int64
 
-	isLocal bool // it failed because of its own route, mailbox or domain, while other mail arrived
+	isLocal           bool // it failed because of its own route, mailbox or domain, while other mail arrived
+	isFromOtherDomain bool // it has arrived in time, but with another sender: see alias.go
 }
 
 // source is the region and the path that a series of canaries has in common.
@@ -103,8 +104,10 @@ func (m *mail) addSeries(from *source, r *Series) {
 	}
 
 	if hasResult := r.Result.Outcome.HasArrived() || r.Result.HasFailed || r.Result.SetAside != ""; hasResult {
+		c := canary{Result: &r.Result, source: from, latency: r.Latency}.withoutAliasExcuse()
 		for n := r.countBefore(m.window.from); n < r.countBefore(m.window.to); n++ {
-			m.canaries = append(m.canaries, canary{Result: &r.Result, source: from, sent: r.sent(n), latency: r.Latency})
+			c.sent = r.sent(n)
+			m.canaries = append(m.canaries, c)
 		}
 	}
 }

@@ -39,6 +39,7 @@ type Observation struct {
 	Excuse            probes.Excuse `cbor:"23,keyasint,omitempty"` // at most maxExcuse bytes
 	HasBadCertificate bool          `cbor:"24,keyasint,omitempty"`
 	Error             string        `cbor:"25,keyasint,omitempty"` // at most maxReply bytes
+	IsSenderReplaced  bool          `cbor:"26,keyasint,omitempty"`
 }
 
 // Limits of an observation's texts, in bytes.
@@ -91,6 +92,7 @@ func (w Observation) isOnTime() bool {
 	plain := Observation{
 		ID: w.ID, Service: w.Service, Route: w.Route, Mailbox: w.Mailbox, IsContent: w.IsContent,
 		Sent: w.Sent, Known: w.Known, Latency: w.Latency, Overdue: w.Overdue, Outcome: w.Outcome,
+		IsSenderReplaced: w.IsSenderReplaced,
 	}
 	isWell := w.Outcome == probes.Delivered || w.Outcome == probes.InFlight
 	return w == plain && isWell && max(w.Known, w.Latency) <= w.Overdue
@@ -124,6 +126,7 @@ func encodeObservation(o *observation.Observation, sent time.Time) Observation {
 		IsUnchecked:       o.IsUnchecked,
 		RefusesLogin:      o.RefusesLogin,
 		HasBadCertificate: o.HasBadCertificate,
+		IsSenderReplaced:  o.IsSenderReplaced,
 	}
 }
 
@@ -169,5 +172,6 @@ func (w Observation) decode(
 		RefusesLogin:      w.RefusesLogin && w.IsScan,
 		IsUnchecked:       w.IsUnchecked,
 		HasBadCertificate: w.HasBadCertificate && w.IsScan,
+		IsSenderReplaced:  w.IsSenderReplaced,
 	}, true
 }

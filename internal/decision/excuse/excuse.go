@@ -29,6 +29,7 @@ const (
 	Outside    probes.Excuse = "outside"
 	Suppressed probes.Excuse = "suppressed"
 	Setup      probes.Excuse = "setup"
+	Alias      probes.Excuse = "alias"
 )
 
 // Broken says which of the monitor's parts on a canary's route were broken while it was under way.
@@ -135,6 +136,12 @@ var rules = []rule{
 	{
 		excuse: Setup, effect: Unproven, words: "this mail was being set up, and had not worked yet",
 		applies:       func(c Case) bool { return c.IsSetup && (c.hasFailed() || c.Outcome.HasArrived()) },
+		isProvisional: true,
+	},
+	{
+		// Only the history gets it, for a canary that has arrived in time. No failure is set aside for it.
+		excuse: Alias, effect: CannotTell, words: "its sender was replaced by an address in another domain",
+		applies:       func(Case) bool { return false },
 		isProvisional: true,
 	},
 }

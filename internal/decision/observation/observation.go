@@ -42,6 +42,9 @@ type Observation struct {
 	// HasBadCertificate is set if the certificate of the mailbox's server has expired, or is otherwise not accepted.
 	HasBadCertificate bool `json:"HasBadCertificate"`
 
+	// IsSenderReplaced is set if outbound mail has arrived with a From in another domain than its own.
+	IsSenderReplaced bool `json:"IsSenderReplaced,omitempty"`
+
 	// Sent is when the submission began, or when the first scan of the mailbox failed.
 	Sent time.Time `json:"Sent"`
 

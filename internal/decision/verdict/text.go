@@ -26,7 +26,11 @@ var ballotWords = map[vote.Reason]string{
 // Table returns each region's vote in words, for notifications and the status page. The ages are counted up to now.
 func (v *Verdict) Table(now time.Time) (t vote.Table) {
 	for i := range v.Ballots {
-		t.Ballots = append(t.Ballots, v.Ballots[i].row(now))
+		row := v.Ballots[i].row(now)
+		if v.Sender == SenderReplaced && row.Word == string(Working) {
+			row.Mark, row.Word, row.Note = "·", string(NotKnown), "its test messages arrive from another domain"
+		}
+		t.Ballots = append(t.Ballots, row)
 	}
 
 	t.Sum = fmt.Sprintf("in trouble: %d of %d regions (need %d)", v.Down, v.N, v.Q)
