@@ -71,6 +71,10 @@ type Canary struct {
 	// Plus is the suffix that its recipient's address had, if a relay was dropping the mail to the plain one.
 	Plus string `json:"plus,omitempty"`
 
+	// AddressUnknownSince is set if it is a content canary that went to the address of the plain ones, because its own
+	// address has been refused as unknown since that time.
+	AddressUnknownSince time.Time `json:"address_unknown_since,omitzero"`
+
 	// From and To are the addresses of its envelope, and MessageID is the one that it was sent with, in angle brackets.
 	// ArrivedMessageID is set if it arrived with another, because a relay has replaced ours, or if the relay has announced
 	// another. The secret part of an address is redacted.

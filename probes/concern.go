@@ -1,6 +1,10 @@
 package probes
 
-import "regexp"
+import (
+	"regexp"
+	"slices"
+	"strings"
+)
 
 // Concern is what a refusal is about, by its words. Who refused, and whom else, may overrule that.
 type Concern uint8
@@ -34,6 +38,27 @@ func CitesDNS(reply string) bool { return dnsPattern.MatchString(reply) }
 
 // CitesBlocklist reports whether a reply says that the sending server is on a blocklist.
 func CitesBlocklist(reply string) bool { return blocklistPattern.MatchString(reply) }
+
+// unknownRecipientPattern has the words of the servers that give no enhanced code for that, or an unspecific one.
+var unknownRecipientPattern = regexp.MustCompile(`(?i)` +
+	`(unknown|invalid|no such|unrout[ea]*ble|non-?existent) (local )?(user|recipient|mailbox|address|account)|no mailbox|` +
+	`\b(user|recipient|mailbox|address|account)( \S+)? (is |was )?(unknown|not found|does ?n[o']t exist)|` +
+	`mailbox unavailable|not a valid (user|recipient|mailbox)`)
+
+// IsUnknownRecipient reports whether a reply to an envelope, or the reply in a bounce, refuses a mail for good because
+// its recipient does not exist (RFC 3463 section 3.2).
+func IsUnknownRecipient(r Reply) bool {
+	text := strings.ToLower(r.Text)
+	switch {
+	case r.Code > 0 && r.Code < 500, strings.HasPrefix(r.Enhanced, "4."):
+		return false
+	case slices.Contains([]string{"5.1.1", "5.1.3", "5.1.6", "5.1.10"}, r.Enhanced):
+		return true
+	case r.Enhanced == "5.4.1": // of Exchange Online's directory-based edge blocking
+		return strings.Contains(text, "recipient address rejected")
+	}
+	return unknownRecipientPattern.MatchString(text) && !strings.Contains(text, "sender")
+}
 
 // sesDeliverer matches the hosts from which Amazon SES delivers mail. A bounce for an address on its suppression list
 // comes from amazonses.com itself.

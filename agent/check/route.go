@@ -129,6 +129,10 @@ func (c *run) waitForCanary(
 	case s := <-fl.seen:
 		if s.DSN != nil {
 			e := bounceError(s.DSN)
+			if r.Variant.IsContent && probes.IsUnknownRecipient(e.Reply) {
+				e.Hint = "if the server lacks plus addresses, give the test mailbox an alias, " +
+					"and set it as the domain's `content: {recipient: ADDRESS}`. Otherwise check that " + message.To + " exists"
+			}
 			res.fail(e)
 			c.reportStep(Step{r.Name, probes.StageTransit, s.At.Sub(message.Canary.Sent), e})
 			return

@@ -21,6 +21,7 @@ func (g *Region) finish(now time.Time, fl *flight) {
 	r := g.byTrack[trackOf(fl.Canary)]
 	g.doubtLoss(now, r, fl)
 	g.observe(now, r, fl.Canary)
+	g.recordContentAddress(now, r, fl.Canary)
 	g.store(fl)
 	g.changes.Resolved = append(g.changes.Resolved, RoutedCanary{r.ID, fl.Canary, fl.isRevised})
 	g.changes.IsUrgent = g.changes.IsUrgent || fl.Outcome != probes.Delivered

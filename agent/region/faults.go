@@ -56,7 +56,8 @@ func (all *Faults) addFor(part vote.Part, name string, t Trouble, routes ...*rou
 // byUrgency is the order of the faults in a report, which has room for only a few.
 var byUrgency = []vote.Part{
 	vote.PartPath, vote.PartMailbox, vote.PartRoute, vote.PartPort, vote.PartControl, vote.PartSlow, vote.PartScan,
-	vote.PartCleanup, vote.PartAddress, vote.PartCertificate, vote.PartReserve, vote.PartFolder, vote.PartClue,
+	vote.PartCleanup, vote.PartAddress, vote.PartCertificate, vote.PartReserve, vote.PartFolder, vote.PartContent,
+	vote.PartClue,
 }
 
 // Faults adds the region's faults to those that the caller has found, and returns them with the most urgent first.
@@ -73,6 +74,7 @@ func (g *Region) Faults(now time.Time, found Faults, handshake Trouble) Faults {
 		g.addRouteFaults(&found, r)
 		found.Add(vote.PartClue, r.Name, g.findClue(r, handshake))
 	}
+	g.addContentFaults(&found)
 	found.Add(vote.PartPort, "25", g.portTrouble(handshake))
 	for _, r := range g.pacer.EmptyReserves(now) {
 		found.Add(vote.PartReserve, r.Name, Trouble{Since: r.Since})

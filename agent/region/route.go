@@ -25,6 +25,7 @@ type route struct {
 	misfiling  misfiling
 	certExpiry time.Time
 	control    controlAddress
+	content    *contentAddress // nil unless it, or its content route, has one
 }
 
 // track is how a stored canary names its route. Unlike a RouteID, it stays the same in a new configuration.

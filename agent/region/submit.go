@@ -15,6 +15,9 @@ func (g *Region) PrepareCanary(due pace.Due, c probes.Canary) probes.Canary {
 	c.Confirm = due.IsFollowUp
 	c.IsSetup = g.observer.IsSettingUp(due.Service)
 	c.Plus = g.observer.ChoosePlus(due.Route, c.ID)
+	if r := g.byID[due.Route]; c.IsContent && r.content != nil {
+		c.AddressUnknownSince = r.content.choose(c.Sent, g.timing)
+	}
 	c.Outcome = probes.Ambiguous // without a stage, an intent: after a crash the mail may or may not have left
 	return c
 }

@@ -30,6 +30,7 @@ const (
 	Suppressed probes.Excuse = "suppressed"
 	Setup      probes.Excuse = "setup"
 	Alias      probes.Excuse = "alias"
+	NoAddress  probes.Excuse = "no-address"
 )
 
 // Broken says which of the monitor's parts on a canary's route were broken while it was under way.
@@ -57,6 +58,9 @@ type Case struct {
 	Broken  Broken
 
 	IsMXBroken bool // the domain's MX records are gone, or lead elsewhere
+
+	// HasOwnAddress is set for a content canary whose route has another recipient than the plain canaries.
+	HasOwnAddress bool
 }
 
 // Effect is what an excuse means for the verdict on the mail.
@@ -96,6 +100,10 @@ var rules = []rule{
 	{
 		excuse: Greylisted, effect: Ignored, words: "a server greylisted it, and it was not sent again",
 		applies: func(c Case) bool { return c.Outcome == probes.Unknown && !c.IsScan && c.Reply.Code/100 == 4 },
+	},
+	{
+		excuse: NoAddress, effect: Ignored, words: "the address for the test messages with a PDF is unknown",
+		applies: func(c Case) bool { return c.HasOwnAddress && !c.IsScan && probes.IsUnknownRecipient(c.Reply) },
 	},
 	{
 		excuse: Full, effect: AccountFails, words: "the test mailbox was full",

@@ -15,6 +15,7 @@ package excuse
 //	broken=(port,clock)  has the fields of Broken that are set, and "mx" for the domain's MX records
 //	earlier=port         is the excuse that the message was given before
 //	setup                says that the service had never worked
+//	own-address          says that it is a content canary with another recipient than the plain ones
 
 import (
 	"cmp"
@@ -68,6 +69,7 @@ var fates = map[string]observation.Observation{
 	"bounced":             {Outcome: probes.Bounced, Stage: probes.StageTransit, Refusers: 1 << gateway},
 	"bounced-by-outsider": {Outcome: probes.Bounced, Stage: probes.StageTransit, Refusers: 1 << outsider},
 	"bounced-by-our-port": {Outcome: probes.Bounced, Stage: probes.StageTransit, Refusers: 1 << monitor},
+	"no-such-user":        {Outcome: probes.Bounced, Stage: probes.StageTransit, Reply: probes.Reply{Code: 550, Enhanced: "5.1.1"}},
 	"unauthenticated": {
 		Outcome: probes.Bounced, Stage: probes.StageTransit, Refusers: 1 << outsider,
 		Reply: probes.Reply{Code: 550, Enhanced: "5.7.26"},
@@ -168,6 +170,8 @@ func applyArgument(t *testing.T, c *Case, arg datadriven.CmdArg) {
 		if ruleOf(c.Excuse).excuse == "" {
 			t.Fatalf("unknown excuse %q", c.Excuse)
 		}
+	case "own-address":
+		c.HasOwnAddress = true
 	case "setup":
 		c.IsSetup = true
 	default:

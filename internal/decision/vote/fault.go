@@ -48,6 +48,9 @@ const (
 	// PartFolder means that canaries arrive in a folder that nobody has named. The name is the mailbox's account, and the
 	// reason is that folder.
 	PartFolder
+	// PartContent means that the address of some domains' content canaries is unknown. The name is the provider of their
+	// inbound mail, and the reason lists those addresses.
+	PartContent
 )
 
 // IsAccount reports whether the fault is a refusal of one of our accounts.
@@ -108,6 +111,8 @@ func (f Fault) String() string {
 		s = "old test messages in " + f.PartName() + " cannot be deleted"
 	case PartFolder:
 		s = "test messages to " + f.PartName() + " arrive in another folder"
+	case PartContent:
+		s = f.PartName() + ": the address for the test messages with a PDF is unknown"
 	case PartPort:
 		s = f.PartName() + " receives no mail"
 	case PartPath, PartClue:
