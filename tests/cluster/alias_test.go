@@ -38,7 +38,7 @@ func (b *bubble) wantOnlyAliasUnknown() {
 	if got := b.readPublicHeadline(); !strings.Contains(got, "It is unknown whether outgoing email works") {
 		b.Errorf("users read %q", got)
 	}
-	if page := b.requestPage("/domains/"+SecondDomain+"/", "").String(); !strings.Contains(page, "sender in another domain") {
+	if page := b.requestPage("/?domain="+SecondDomain, "").String(); !strings.Contains(page, "sender in another domain") {
 		b.Errorf("the domain's page does not say why:\n%s", page)
 	}
 

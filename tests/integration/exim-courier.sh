@@ -129,7 +129,7 @@ write_exim() {
 		maildir:
 		  driver = appendfile
 		  maildir_format
-		  directory = $D/mail/\$local_part_data/Maildir\${if eq{\$acl_m_mode}{junk}{/.Junk}}
+		  directory = $D/mail/\$local_part_data/Maildir\${if eq{\$acl_m_mode}{junk}{/.Junk}}\${if eq{\$acl_m_mode}{sort}{/.Trash}}
 		  user = mail
 		  delivery_date_add
 		  envelope_to_add

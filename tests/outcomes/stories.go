@@ -187,8 +187,9 @@ var Stories = []Story{
 		{Outcome: probes.Late, Stage: probes.StageTransit}}},
 	{Row: "junked", Name: "junked", Acts: []Act{
 		{Switch: "junk", Outcome: probes.Junked, Votes: Ticket}}},
-	{Row: "in another folder", Name: "sorted into another folder", Not: map[string]string{Real: fromMailtest}, Acts: []Act{
-		{Switch: "sort Trash", Outcome: probes.Delivered, Votes: Up}}},
+	{Row: "in another folder", Name: "sorted into another folder", Acts: []Act{
+		{Switch: "sort Trash", Outcome: probes.Delivered, Counter: arrived, Beyond: 4, Votes: Up},
+		{Switch: "drop", Outcome: probes.Lost, Stage: probes.StageTransit, Votes: Down}}},
 	{Row: "bounced", Name: "bounced", Acts: []Act{
 		{Switch: "bounce", Outcome: probes.Bounced, Stage: probes.StageTransit, Votes: Down}}},
 	{Row: "5xx policy", Name: "bounced for a blocked tenant, and rewritten",
