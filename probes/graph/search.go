@@ -125,13 +125,13 @@ func (m *Mailbox) listStrays(ctx context.Context) (listed []stray, failed *failu
 	return slices.DeleteFunc(listed, func(msg stray) bool { return slices.Contains(watched, msg.folderID) }), nil
 }
 
-// identifyFolders looks up the IDs of the watched folders, once. It leaves out a folder that is failing.
+// identifyFolders looks up the IDs of the watched folders, once. The folder of sent mail may be missing.
 func (m *Mailbox) identifyFolders(ctx context.Context) *failure {
 	if m.search.watchedIDs == nil {
 		m.search.watchedIDs = map[*folder]string{}
 	}
 	for _, f := range m.folders {
-		if _, isFailing := f.RetryTime(); isFailing || m.search.watchedIDs[f] != "" {
+		if _, isFailing := f.RetryTime(); isFailing && f.Role == reader.Sent || m.search.watchedIDs[f] != "" {
 			continue
 		}
 

@@ -34,6 +34,11 @@ const (
 func (s *session) beginSearch(ctx context.Context) error {
 	m := s.m
 	began := time.Now()
+	if _, hasFailed := m.unlisted.RetryTime(); hasFailed { // the junk folder would pass for a stray one
+		m.recorder.RecordSearch(0)
+		return nil
+	}
+
 	var opts *imap.ListOptions
 	if s.canListSpecialUse() {
 		opts = &imap.ListOptions{ReturnSpecialUse: true}
