@@ -41,9 +41,9 @@ func CitesBlocklist(reply string) bool { return blocklistPattern.MatchString(rep
 
 // unknownRecipientPattern has the words of the servers that give no enhanced code for that, or an unspecific one.
 var unknownRecipientPattern = regexp.MustCompile(`(?i)` +
-	`(unknown|invalid|no such|unrout[ea]*ble|non-?existent) (local )?(user|recipient|mailbox|address|account)|no mailbox|` +
+	`(unknown|invalid|no such|unrout[ea]*ble|non-?existent) (local )?(user|recipient|mailbox|address|account)|` +
 	`\b(user|recipient|mailbox|address|account)( \S+)? (is |was )?(unknown|not found|does ?n[o']t exist)|` +
-	`mailbox unavailable|not a valid (user|recipient|mailbox)`)
+	`no mailbox|mailbox unavailable|not a valid (user|recipient|mailbox)`)
 
 // IsUnknownRecipient reports whether a reply to an envelope, or the reply in a bounce, refuses a mail for good because
 // its recipient does not exist (RFC 3463 section 3.2).

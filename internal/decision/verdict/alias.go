@@ -2,9 +2,9 @@ package verdict
 
 import "slices"
 
-// A provider may replace an alias in From by the mailbox's own address. The canaries of the alias's domain then leave as
-// mail of another domain, so their arrival does not show that this domain's outbound mail works. Their failures count as
-// usual, and their arrival ends the trouble that those have shown. People are only never told that the mail works.
+// A provider may replace an alias in From by the mailbox's own address. The canaries of the alias's domain then leave
+// as mail of another domain, so their arrival does not show that this domain's outbound mail works. Their failures
+// count as usual, and their arrival ends the trouble that those have shown. But people are not told that it works.
 
 // SenderFate is what becomes of the From of a service's canaries on their way.
 type SenderFate uint8
