@@ -19,28 +19,31 @@ import (
 type BlindSpot struct {
 	Service string             `json:"Service"`
 	Cause   wording.BlindCause `json:"Cause"`
-	Since   time.Time          `json:"Since"` // when the cause joined the incident, or zero if that opened with it
-	Until   time.Time          `json:"Until"` // the last step at which it held
+	Since   time.Time          `json:"Since"`           // when the cause joined the incident, or zero if that opened with it
+	Until   time.Time          `json:"Until"`           // the last step at which it held
+	Epoch   uint64             `json:"Epoch,omitempty"` // of the incident that its service has joined, or zero until then
 
 	// ListBlindSpots fills these in.
 	Alert     api.AlertID `json:"-"`
 	IsCurrent bool        `json:"-"`
 	Confirmed time.Time   `json:"-"` // when the incident began, or a test message last failed
+	Worked    time.Time   `json:"-"` // when the service's newest test message was sent that has arrived
 }
 
-// ListBlindSpots returns those of the provider's newest "cannot test" incident, even if that has closed.
+// ListBlindSpots returns those of the provider's open "cannot test" incidents, and of the newest even if it has closed.
 func (m *Machine) ListBlindSpots() (spots []BlindSpot) {
-	e := m.s.Episodes[api.SubjectBlind]
 	subject := api.NewSubject(api.SubjectBlind, m.provider)
 	for _, s := range m.s.BlindSpots {
+		e := cmp.Or(m.findOpenEpisode(api.SubjectBlind, s.Epoch), m.s.Episodes[api.SubjectBlind])
 		if !e.isOpen() {
 			s.Until = instant.Min(s.Until, e.OverSince)
 		}
-		s.Alert = api.AlertID{Cluster: m.roster.Cluster, Subject: subject, Epoch: e.Epoch}
-		s.IsCurrent = s.Until.Equal(m.now) && slices.Contains(e.Services, s.Service)
+		s.Alert = api.AlertID{Cluster: m.roster.Cluster, Subject: subject, Epoch: cmp.Or(s.Epoch, e.Epoch)}
+		s.IsCurrent = s.Until.Equal(m.now) && e.has(m.situation, s.Service)
 		s.Confirmed = e.Onset
 
 		v := m.verdict(s.Service)
+		s.Worked = lastWorked(v)
 		hasArrived := func(b *verdict.Ballot) bool { return !b.Vote.Arrived.Before(v.Tested) }
 		if v.ResultDue.IsZero() && v.Count(hasArrived) == 0 {
 			s.Confirmed = instant.Max(s.Confirmed, v.Tested)
@@ -53,9 +56,9 @@ func (m *Machine) ListBlindSpots() (spots []BlindSpot) {
 // causePeriod is how often a cause is looked for anew. Reading the servers' replies costs too much for each step.
 const causePeriod = 30 * time.Second
 
-// updateBlindSpots records the present causes, after the episodes have been updated. A new incident forgets all others.
-func (m *Machine) updateBlindSpots(wasOpen bool) {
-	hasOpened := !wasOpen && m.s.Episodes[api.SubjectBlind].isOpen()
+// updateBlindSpots records the present causes, after the incidents have been updated. If a new one has opened, it
+// forgets the past causes, except those of the older incidents that are still open.
+func (m *Machine) updateBlindSpots(hasOpened bool) {
 	for _, service := range m.services {
 		if !m.IsBlind(service) {
 			continue
@@ -69,9 +72,21 @@ func (m *Machine) updateBlindSpots(wasOpen bool) {
 	}
 
 	if hasOpened {
-		m.s.BlindSpots = slices.DeleteFunc(m.s.BlindSpots, func(s BlindSpot) bool { return !s.Until.Equal(m.now) })
-		for i := range m.s.BlindSpots {
-			m.s.BlindSpots[i].Since = time.Time{}
+		isOfOlder := func(s BlindSpot) bool {
+			return slices.ContainsFunc(m.s.OlderBlind, func(e *episode) bool { return e.has(m.situation, s.Service) })
+		}
+		isPast := func(s BlindSpot) bool { return !s.Until.Equal(m.now) && !isOfOlder(s) }
+		m.s.BlindSpots = slices.DeleteFunc(m.s.BlindSpots, isPast)
+		for i, s := range m.s.BlindSpots {
+			if !isOfOlder(s) {
+				m.s.BlindSpots[i].Since = time.Time{}
+			}
+		}
+	}
+
+	for i, s := range m.s.BlindSpots {
+		if e := m.findEpisode(api.SubjectBlind, s.Service); e != nil && (s.Epoch == 0 || s.Until.Equal(m.now)) {
+			m.s.BlindSpots[i].Epoch = e.Epoch
 		}
 	}
 }
@@ -102,9 +117,8 @@ func (m *Machine) extendBlindSpot(service string, cause wording.BlindCause) {
 // lastBlindSpot returns the newest of a service's present trouble, or the zero value. Its cause stands while the
 // ballots show none, as they do after a repair or a reboot until the service's next turn.
 func (m *Machine) lastBlindSpot(service string) (last BlindSpot) {
-	e := m.s.Episodes[api.SubjectBlind]
-	newest := e.Since[service]
-	if slices.Contains(e.Services, service) {
+	newest := m.s.Episodes[api.SubjectBlind].Since[service]
+	if e := m.findEpisode(api.SubjectBlind, service); e != nil {
 		newest = e.Onset
 	}
 
@@ -188,7 +202,7 @@ func (w *situation) countDependents(cause wording.BlindCause, hit []*verdict.Ver
 
 // describeBlindness returns the "cannot test" alert as it is sent. It leads with the cause that the fewest other
 // domains share, since another alert may have told of the rest.
-func (m *Machine) describeBlindness(kind *episodeKind, s survey) (wording.Notification, vote.Table, bool) {
+func (m *Machine) describeBlindness(kind *episodeKind, e *episode, s survey) (wording.Notification, vote.Table, bool) {
 	var causes []wording.BlindCause
 	dependents := map[wording.BlindCause]int{}
 	for _, v := range s.hit {
@@ -201,7 +215,7 @@ func (m *Machine) describeBlindness(kind *episodeKind, s survey) (wording.Notifi
 		return dependents[m.lastBlindSpot(a.Service).Cause] - dependents[m.lastBlindSpot(b.Service).Cause]
 	})
 
-	text := m.episodeText(kind, m.s.Episodes[kind.name], s)
+	text := m.episodeText(kind, e, s)
 	for _, cause := range causes {
 		text = text.WithDependents(cause, dependents[cause])
 	}

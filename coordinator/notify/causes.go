@@ -12,7 +12,7 @@ import (
 	"mailquorum/internal/wording"
 )
 
-// This file holds a "cannot test" alert back from a destination that gets another provider's for the same cause.
+// This file holds a "cannot test" alert back from a destination that gets another for the same cause.
 
 // Cause is why the monitor cannot test one service of an alert, or could not.
 type Cause struct {
@@ -21,10 +21,13 @@ type Cause struct {
 	Since     time.Time     // when it joined the alert's incident, or zero if that opened with it
 	Until     time.Time     // when it last held
 	Confirmed time.Time     // of the newest evidence that the service cannot be tested
+	Worked    time.Time     // when the service's newest test message was sent that has arrived
 	Turn      time.Duration // in which each region tries the service once
 	IsCurrent bool
 
 	IsSilenced, WasSilenced bool // the service is silenced now, and was so Timing.Blind ago
+
+	told time.Time // when its alert woke somebody, or zero
 }
 
 func (c Cause) needsAlert() bool { return c.IsCurrent && !c.IsSilenced }
@@ -87,6 +90,7 @@ func listTold(alerts []blindAlert) (told []Cause) {
 	for _, a := range alerts {
 		for _, c := range a.causes {
 			if c.Since.Before(a.accepted) && (!c.IsSilenced || !c.WasSilenced) {
+				c.told = a.accepted
 				told = append(told, c)
 			}
 		}
@@ -117,9 +121,13 @@ func (a blindAlert) findNews(now time.Time, told []Cause, wait time.Duration) (n
 
 // covers reports whether an alert with this cause stands for another's. After a repair, the hosts need the wait to try
 // their logins again, and then test the domains one by one. So it still does until the other service has failed anew,
-// or has had its turn.
+// or has had its turn. Bounces in the same words have another cause if that mail still worked a wait after the alert.
 func (c Cause) covers(now time.Time, other Cause, wait time.Duration) bool {
 	isSame := c.What == other.What && c.What != wording.BlindCause{}
+	if c.What.Bounce != "" && !c.told.IsZero() && other.Worked.Sub(c.told) > wait {
+		return false
+	}
+
 	noticed := c.Until.Add(wait)
 	return isSame && other.Confirmed.Before(noticed) && now.Before(noticed.Add(other.Turn))
 }

@@ -25,6 +25,8 @@ func TestWhichAlertsAreHeldBack(t *testing.T) {
 	joined := func(c Cause, minutes int) Cause { c.Since = ago(minutes); return c }
 	ended := func(c Cause, minutes int) Cause { c.Until, c.IsCurrent = ago(minutes), false; return c }
 	failed := func(c Cause, minutes int) Cause { c.Confirmed = ago(minutes); return c }
+	bounce := Cause{What: wording.BlindCause{Bounce: "spam"}, Until: now, Turn: 30 * time.Minute, IsCurrent: true}
+	worked := func(c Cause, minutes int) Cause { c.Worked = ago(minutes); return c }
 	silenced := func(c Cause, isOld bool) Cause { c.IsSilenced, c.WasSilenced = true, isOld; return c }
 
 	fresh := func(causes ...Cause) blindAlert { return blindAlert{causes: causes, queued: now} }
@@ -55,6 +57,10 @@ func TestWhichAlertsAreHeldBack(t *testing.T) {
 		{"it is over", alerts{sent(relay), due(relay, ended(own, 1))}, "B"},
 		{"a cause joined before the alert was sent", alerts{sent(own, joined(relay, 61)), due(relay)}, "B"},
 		{"it joined afterwards", alerts{sent(own, joined(relay, 59)), due(relay)}, ""},
+
+		{"bounces in the same words", alerts{sent(bounce), due(worked(bounce, 51))}, "B"},
+		{"of mail that went on working after the alert", alerts{sent(bounce), due(worked(bounce, 49))}, ""},
+		{"one account stays one cause", alerts{sent(relay), due(worked(relay, 49))}, "B"},
 
 		{"a silenced alert covers nothing", alerts{due(silenced(relay, false)), due(relay)}, "a"},
 		{"a sent one has just been silenced", alerts{sent(silenced(relay, false)), due(relay)}, "B"},

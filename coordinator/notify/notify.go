@@ -122,6 +122,9 @@ type Event struct {
 	// first. The pipeline fills it in.
 	Earlier []Event `json:"-"`
 
+	// Own has the services for which the destination gets the event. The pipeline fills it in for Config.Amend.
+	Own []string `json:"-"`
+
 	// IsOpenThere is set if the destination has accepted the alert of this outage before, so that the event wakes nobody.
 	// The pipeline fills it in for Config.Needed.
 	IsOpenThere bool `json:"-"`
