@@ -28,6 +28,8 @@ func ApplyTransition(in api.Incident, n incident.Transition) api.Incident {
 	in.Intermittent = n.Intermittent
 	in.HadShare = in.HadShare || n.HadShare
 	in.WasSuperseded = n.WasSuperseded
+	in.WasMistaken = n.WasMistaken
+	in.Stopped = n.Stopped
 	in.Alerts = n.Alerts
 	if n.Summary != "" || n.Subject.Kind() != api.SubjectRoute { // only its summary says what was wrong on a route
 		in.Summary = n.Summary
@@ -44,7 +46,7 @@ func ApplyTransition(in api.Incident, n incident.Transition) api.Incident {
 	in.Unaffected = n.Unaffected
 	in.Suspicions = n.Suspicions
 	in.Recovering = n.Recovered
-	if suspects := namedProviders(n); suspects != nil {
+	if suspects := namedProviders(n); suspects != nil || n.WasMistaken {
 		in.Suspects = suspects
 	}
 
@@ -110,6 +112,7 @@ func alertTransition(in api.Incident) incident.Transition {
 		Services: in.Services,
 		Impacts:  in.Impacts,
 		Onset:    in.Onset,
+		Stopped:  in.Stopped,
 		Votes:    in.Votes,
 		Message:  wording.StillOpen(in),
 	}

@@ -26,6 +26,7 @@ package incident
 //	in suspects  g gate (the default), m box, b both, d gate and the DNS, . nobody
 //	in route     x the route of post fails, o it fails at post's own servers, j it lands in junk, 2 both routes do
 //	in share     s its failing shares are slight; this line comes after that of the route
+//	in unconfirmed  l, f as on the service's line, but only the regions a and b of one network find that share
 //	in content   x content canaries fail, X and i as above, d one has failed, r the sender refuses them
 //	in box1      x that mailbox gets no mail, f it loses a part; box2 and box3 are the same
 //	in setup     w the direction has never worked, x it also fails
@@ -45,6 +46,7 @@ package incident
 //	?  its controls fail        d  one canary has failed                  n  its port 25 is closed
 //	w  it waits for its first turn                                        O  as o, but they work again for another domain
 //	C  its controls pass again, but its newest canary was set aside for them
+//	Q  as q, but the refusal is of the canaries that were sent from minute 1 on
 //
 // Two lines are about the coordinators:
 //
@@ -80,18 +82,19 @@ var (
 )
 
 var detailMarks = map[string]string{
-	"":         ".kbovwd?-_xhuptsfl:XSLi",
-	"suspects": ".gmbd",
-	"route":    ".-xoj2",
-	"share":    ".s",
-	"content":  ".-xXidr",
-	"box1":     ".-xf",
-	"box2":     ".-xf",
-	"box3":     ".-xf",
-	"setup":    ".wx",
-	"change":   ".misu",
-	"own":      ".-anuxUXQsf",
-	"config":   ".rm",
+	"":            ".kbovwd?-_xhuptsfl:XSLi",
+	"suspects":    ".gmbd",
+	"route":       ".-xoj2",
+	"share":       ".s",
+	"unconfirmed": ".lf",
+	"content":     ".-xXidr",
+	"box1":        ".-xf",
+	"box2":        ".-xf",
+	"box3":        ".-xf",
+	"setup":       ".wx",
+	"change":      ".misu",
+	"own":         ".-anuxUXQsf",
+	"config":      ".rm",
 }
 
 func (l line) allowedMarks() string {
@@ -99,7 +102,7 @@ func (l line) allowedMarks() string {
 	case !serviceLabel.MatchString(l.subject):
 		return map[string]string{"host": ".zr", "peer": ".123456789"}[l.subject+l.detail]
 	case regionsLabel.MatchString(l.detail):
-		return "=.-xz?prqmdcCueonwO"
+		return "=.-xz?prqQmdcCueonwO"
 	}
 	return detailMarks[l.detail]
 }

@@ -73,7 +73,7 @@ var episodeKinds = []*episodeKind{
 		name:           api.SubjectUnconfirmed,
 		condition:      (*Machine).unconfirmedCondition,
 		holdDown:       shortHoldDown,
-		regions:        (*verdict.Verdict).DownRegions,
+		regions:        unconfirmedRegions,
 		text:           unconfirmedText,
 		isCountedAlone: true,
 		Traits:         Traits{HasTally: true},
@@ -186,6 +186,13 @@ func regionsOfShares(shares []verdict.Share) (regions []string) {
 		regions = append(regions, sh.Regions...)
 	}
 	return regions
+}
+
+func unconfirmedRegions(v *verdict.Verdict) []string {
+	if v.IsLosingUnconfirmed() {
+		return v.Unconfirmed.Regions
+	}
+	return v.DownRegions()
 }
 
 func accountRegions(v *verdict.Verdict) (regions []string) {

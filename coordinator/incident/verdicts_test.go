@@ -76,6 +76,10 @@ var (
 
 // newBallot returns the ballot for a mark of a region's line. Our account is refused on the given route, if at all.
 func newBallot(s span, route string) verdict.Ballot {
+	if s.mark == 'Q' {
+		s.mark, s.from = 'q', start.Add(time.Minute)
+	}
+
 	b := verdict.Ballot{Fresh: s.mark != 'z', Vote: regionVotes[s.mark], IsVouched: s.mark == 'v'}
 	b.IsWaiting, b.IsSenderRepaired = s.mark == 'w', s.mark == 'O'
 	if isOneOf(s.mark, "xdcupr") {
@@ -287,6 +291,11 @@ func (f *flow) addDetail(v *verdict.Verdict, detail string, s span) {
 		}
 		for i := range v.ByRoute {
 			v.ByRoute[i].IsSlight = true
+		}
+	case detail == "unconfirmed":
+		v.Unconfirmed = &verdict.Share{Finding: found, Lost: lostShares[s.mark]}
+		if s.mark == 'l' {
+			v.Unconfirmed.LosingSince = s.from
 		}
 	case detail == "own":
 		f.addOwn(&v.Own, s)

@@ -56,6 +56,7 @@ func (r Reader) narrow(in api.Incident) api.Incident {
 		OnlyUnreadable: in.OnlyUnreadable,
 		HadShare:       in.HadShare,
 		WasSuperseded:  in.WasSuperseded,
+		WasMistaken:    in.WasMistaken,
 		WasRemoved:     in.WasRemoved,
 		Departures:     filterKeys(in.Departures, r.has),
 
@@ -74,6 +75,12 @@ func (r Reader) narrow(in api.Incident) api.Incident {
 	}
 	if in.IsFalseAlarm() {
 		own.FalseAlarm = &api.Remark{Kind: api.FalseAlarm} // without its author and reason
+	}
+	hasStopped := func(d api.Suspicion) bool {
+		return d.From.Sub(in.Stopped) <= api.Lull && (d.To.IsZero() || d.To.After(in.Stopped))
+	}
+	if slices.ContainsFunc(own.Suspicions, hasStopped) || !isShared {
+		own.Stopped = in.Stopped
 	}
 	if isShared {
 		sumUpServices(&own)

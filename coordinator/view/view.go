@@ -46,7 +46,7 @@ type Public struct {
 const maxPublicIncidents = 20
 
 // ForPublic returns the reader's part of the first public incidents. An incident is public once it has lasted long
-// enough for an alert, or a person has written an update. A false alarm is not.
+// enough for an alert, or a person has written an update. A false alarm is not, nor a block of our own account.
 func (r Reader) ForPublic(all []api.Incident, updates []api.Remark) Public {
 	p := Public{Updates: r.SelectRemarks(updates), FalseAlarms: map[string][]api.Range{}}
 	for _, in := range all {
@@ -54,7 +54,7 @@ func (r Reader) ForPublic(all []api.Incident, updates []api.Remark) Public {
 		hasUpdate := slices.ContainsFunc(p.Updates, func(u api.Remark) bool { return u.Incident == in.ID })
 
 		switch {
-		case in.IsFalseAlarm():
+		case in.IsFalseAlarm(), in.WasMistaken:
 			for _, service := range filter(in.AllServices(), r.has) {
 				p.FalseAlarms[service] = append(p.FalseAlarms[service], api.Range{From: in.Onset, To: in.Closed})
 			}

@@ -158,7 +158,8 @@ func answerState(st api.Status, domains []api.Domain) answer {
 	}
 	a.Blind = v.State == api.Blind
 	for _, in := range st.Incidents {
-		if in.WorstLevel() == api.Level(v.State) && in.Closed.IsZero() && in.Provider == v.Provider { // blind or regional
+		isAbout := in.Closed.IsZero() && slices.Contains(in.Services, v.Name)
+		if in.WorstLevel() == api.Level(v.State) && isAbout { // blind or regional
 			v.Since = in.Onset
 		}
 	}

@@ -123,5 +123,6 @@ func (a audience) hideOtherDomains(r api.Remark) string {
 func draftUpdate(st api.Status, in api.Incident) string {
 	in = st.WithRecovery(in.Confirmed())
 	a := audience{status: st}
-	return wording.CustomerUpdate(a.listEmail(in), a.listCurrentEmail(in), in, formatMinute(in.Onset, st.Now), st.Now)
+	since := formatMinute(in.TroubleStart(), st.Now)
+	return wording.CustomerUpdate(a.listEmail(in), a.listCurrentEmail(in), in, since, st.Now)
 }

@@ -187,6 +187,9 @@ func (in Incident) WithMeasuredTimes() Incident {
 		in.Recovering = cmp.Or(recovered, in.Recovering)
 	}
 	in.Onset = cmp.Or(start, in.Onset)
+	if !in.Stopped.After(in.Onset) { // the lesser trouble before it was too little to measure
+		in.Stopped = time.Time{}
+	}
 	return in
 }
 

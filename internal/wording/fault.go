@@ -24,6 +24,7 @@ type MailFault struct {
 	Condition verdict.Condition // never working
 	Cause     vote.Vote         // the failure that most regions saw last
 	Onset     time.Time         // its first failure; zero if it began together with the incident
+	Stopped   time.Time         // when its present stop began; zero if its trouble began with that
 
 	HasLateArrival bool // some of its mail has arrived late since the incident began
 

@@ -18,8 +18,12 @@ func Reminder(alert Notification, in api.Incident, now time.Time, pagers ...stri
 	n := Notification{Title: "Reminder: " + cmp.Or(label, alert.Title), Summary: alert.Summary}
 
 	age := duration.Format(now.Sub(in.Onset).Truncate(time.Minute), duration.Words)
+	var stopped string
+	if !in.Stopped.IsZero() {
+		stopped = "Mail stopped " + duration.Format(now.Sub(in.Stopped).Truncate(time.Minute), duration.Words) + " ago."
+	}
 	n.Details = []string{
-		paragraphOf("The incident "+in.ID+" began "+age+" ago.", onlyIf(in.IsDelivery(), describeMailSoFar(in))),
+		paragraphOf("The incident "+in.ID+" began "+age+" ago.", onlyIf(in.IsDelivery(), describeMailSoFar(in)), stopped),
 		paragraphOf("To end these reminders, run `mailquorum incidents acknowledge "+in.ID+"`.", NotAtPagers(pagers)),
 	}
 	return n

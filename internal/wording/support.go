@@ -17,7 +17,7 @@ import (
 func SupportCase(r api.Report, lookups []api.Lookup) string {
 	in := r.Incident
 	domain, _ := in.DomainOfService(lookups[0].Service)
-	since := in.Onset
+	since := in.TroubleStart()
 	relapse := in.Relapse()
 	if relapse != nil && in.State == api.IncidentOpen {
 		since = relapse[0].From
@@ -36,6 +36,9 @@ func SupportCase(r api.Report, lookups []api.Lookup) string {
 		"",
 		supportLine("Affected", supportAffected(in)),
 		supportLine("First failure", supportTime(in.Onset)),
+	}
+	if !in.Stopped.IsZero() {
+		lines = append(lines, supportLine("Mail stopped", supportTime(in.Stopped)))
 	}
 	if relapse != nil {
 		lines = append(lines, supportLine("Failed again", describeRelapse(in, relapse)))

@@ -43,6 +43,9 @@ func Title(in api.Incident) string {
 	if in.IsFalseAlarm() {
 		return subject + ": false alarm about " + flows.name()
 	}
+	if in.WasMistaken {
+		return subject + ": " + flows.name() + " seemed to be stuck, but the monitor's own account was blocked"
+	}
 	return subject + ": " + titleClause(in, services, flows.name(), lasts)
 }
 

@@ -3,6 +3,7 @@
 package cluster
 
 import (
+	"strings"
 	"testing"
 	"time"
 
@@ -132,4 +133,33 @@ func TestGoodNewsARepairWhileOfflineResolvesBoth(t *testing.T) {
 		b.awaitText(10*time.Minute, 1, accountsAgain)
 		b.wantWokenOnce()
 	})
+}
+
+// The first bounce takes longer than the alert, which therefore calls the mail stuck. The bounces then take that back.
+func TestAnOutageThatWasOurOwnAccountIsTakenBack(t *testing.T) {
+	skipIfShort(t)
+	t.Parallel()
+	for _, setup := range []string{"imap-alone", "imap-three"} {
+		t.Run(setup, func(t *testing.T) {
+			inPacedWorld(t, setup, pace{bounce: 5 * time.Minute}, func(w *pacedWorld) {
+				pacedTroubles["blocked"].begin(w)
+				w.awaitRoomAlert()
+				w.awaitText(10*time.Minute, 1, "this was no outage")
+				w.awaitCannotTest(0)
+				time.Sleep(20 * time.Minute)
+
+				w.wantNoPostWith(canTestAgain, "has recovered")
+				if alerts := w.findPosts(alertMark); len(alerts) != 1 {
+					w.Errorf("want one alert about an outage: %q", alerts)
+				}
+				if headline := w.readPublicHeadline(); strings.Contains(headline, "stuck") {
+					w.Errorf("users read %q", headline)
+				}
+				w.wantOnPage("/", "own account was blocked")
+
+				w.must(w.Heal())
+				w.awaitText(15*time.Minute, 1, canTestAgain)
+			})
+		})
+	}
 }

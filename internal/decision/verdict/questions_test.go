@@ -30,11 +30,12 @@ func (d *drawing) answer(result *Result) string {
 
 var questions = map[string]func(judgement) string{
 	// The findings.
-	"blockages": func(j judgement) string { return joinEach(j.Blockages, "\n", formatBlockage) },
-	"blocked":   func(j judgement) string { return sayWhether(j.IsBlocked(), "blocked") },
-	"backlog":   func(j judgement) string { return formatTime("awaited until ", j.Blockages[0].Backlog) },
-	"share":     func(j judgement) string { return formatShare(j.Share) },
-	"figures":   func(j judgement) string { return formatFigures(j.Share) },
+	"blockages":   func(j judgement) string { return joinEach(j.Blockages, "\n", formatBlockage) },
+	"blocked":     func(j judgement) string { return sayWhether(j.IsBlocked(), "blocked") },
+	"backlog":     func(j judgement) string { return formatTime("awaited until ", j.Blockages[0].Backlog) },
+	"share":       func(j judgement) string { return formatShare(j.Share) },
+	"unconfirmed": func(j judgement) string { return formatShare(j.Unconfirmed) },
+	"figures":     func(j judgement) string { return formatFigures(j.Share) },
 	"slight": func(j judgement) string {
 		shares := slices.Concat(j.ByRoute, j.Regional)
 		if j.Share != nil {
