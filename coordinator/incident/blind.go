@@ -104,7 +104,6 @@ func (e *episode) recordWell(m *Machine, kind *episodeKind) {
 
 // chooseBlindEpisode returns the open incident that a service joins, or nil if its trouble is new.
 func (m *Machine) chooseBlindEpisode(open []*episode, v *verdict.Verdict) *episode {
-	began := cmp.Or(m.s.Episodes[api.SubjectBlind].Since[v.Service], m.now)
 	var watched *episode
 	for _, e := range open {
 		watchEnd := cmp.Or(e.Opened, e.Onset).Add(m.timing.Scale(attentionSpan))
@@ -114,29 +113,42 @@ func (m *Machine) chooseBlindEpisode(open []*episode, v *verdict.Verdict) *episo
 		if slices.ContainsFunc(e.Services, explains) {
 			return e
 		}
-		if !began.After(watchEnd) {
+		if !m.blindSince(v.Service).After(watchEnd) {
 			watched = e
 		}
 	}
 	return watched
 }
 
-// mayExplain reports whether a cause that people were told of may be why a service cannot be tested. One fault can look
-// different in each direction, and domains wait long for their turn. So it may if the service depends on what has
-// failed, unless its mail has still worked after a time. Bounces in the same words are no proof either.
+// mayExplain reports whether a cause that people were told of may be why a service cannot be tested. The same cause
+// does, unless it is only a bounce in the same words. Otherwise the service's mail must not have worked after a time,
+// since domains wait long for their turn, and the causes must be related: one fault can look different in each
+// direction, and a provider can refuse each domain's account in the same way.
 func (m *Machine) mayExplain(told wording.BlindCause, v *verdict.Verdict, after time.Time) bool {
-	isUnknown := told == wording.BlindCause{}
-	isSame := told == m.lastBlindSpot(v.Service).Cause
-	if isSame && !isUnknown && told.Bounce == "" {
+	var unknown wording.BlindCause
+	cause := m.lastBlindSpot(v.Service).Cause
+	if told == cause && told != unknown && told.Bounce == "" {
 		return true
 	}
-	return (isSame || isUnknown || m.dependsOn(*m.service(v.Service), told)) && !lastWorked(v).After(after)
+
+	cause.Account = told.Account
+	isUnknown := told == unknown || m.lastBlindSpot(v.Service).Cause == unknown
+	isRelated := isUnknown || told == cause || m.dependsOn(*m.service(v.Service), told)
+	return isRelated && !m.lastWorked(v).After(after)
 }
 
-// lastWorked returns when the newest of a service's own canaries was sent that has arrived in some region.
-func lastWorked(v *verdict.Verdict) (sent time.Time) {
+// blindSince returns since when the monitor cannot test a service, or now if that is not recorded yet.
+func (m *Machine) blindSince(service string) time.Time {
+	return cmp.Or(m.s.Episodes[api.SubjectBlind].Since[service], m.now)
+}
+
+// lastWorked returns when the newest of a service's own canaries was sent that has arrived, before the monitor could no
+// longer test it. A later one may show the repair, and says nothing about when the trouble began.
+func (m *Machine) lastWorked(v *verdict.Verdict) (sent time.Time) {
 	for _, b := range v.Ballots {
-		sent = instant.Max(sent, b.Vote.Arrived)
+		if b.Vote.Arrived.Before(m.blindSince(v.Service)) {
+			sent = instant.Max(sent, b.Vote.Arrived)
+		}
 	}
 	return sent
 }

@@ -27,7 +27,7 @@ type BlindSpot struct {
 	Alert     api.AlertID `json:"-"`
 	IsCurrent bool        `json:"-"`
 	Confirmed time.Time   `json:"-"` // when the incident began, or a test message last failed
-	Worked    time.Time   `json:"-"` // when the service's newest test message was sent that has arrived
+	Worked    time.Time   `json:"-"` // when the last test message was sent that arrived before the trouble
 }
 
 // ListBlindSpots returns those of the provider's open "cannot test" incidents, and of the newest even if it has closed.
@@ -43,7 +43,7 @@ func (m *Machine) ListBlindSpots() (spots []BlindSpot) {
 		s.Confirmed = e.Onset
 
 		v := m.verdict(s.Service)
-		s.Worked = lastWorked(v)
+		s.Worked = m.lastWorked(v)
 		hasArrived := func(b *verdict.Ballot) bool { return !b.Vote.Arrived.Before(v.Tested) }
 		if v.ResultDue.IsZero() && v.Count(hasArrived) == 0 {
 			s.Confirmed = instant.Max(s.Confirmed, v.Tested)

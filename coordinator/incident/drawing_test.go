@@ -24,10 +24,11 @@ package incident
 // Further lines add details to a service. In them, "." means all is well, and "-" that the last result stands.
 //
 //	in suspects  g gate (the default), m box, b both, d gate and the DNS, . nobody
-//	in route     x the route of post fails, o it fails at post's own servers, j it lands in junk, 2 both routes do
-//	in share     s its failing shares are slight; this line comes after that of the route
+//	in route     x the route of post fails, o it fails at post's own servers, j it lands in junk, 2 both routes do,
+//	             J it lands in junk in the whole group
+//	in share     s its failing shares are slight, m also over a thirty-second, l also large; this line comes last
 //	in unconfirmed  l, f as on the service's line, but only the regions a and b of one network find that share
-//	in content   x content canaries fail, X and i as above, d one has failed, r the sender refuses them
+//	in content   x content canaries fail, X and i as above, d one has failed, r the sender refuses them, f some fail
 //	in box1      x that mailbox gets no mail, f it loses a part; box2 and box3 are the same
 //	in setup     w the direction has never worked, x it also fails
 //	in change    m the MX has changed, i an MX is idle, s SPF has changed, u the MX is known to be the usual one
@@ -84,10 +85,10 @@ var (
 var detailMarks = map[string]string{
 	"":            ".kbovwd?-_xhuptsfl:XSLi",
 	"suspects":    ".gmbd",
-	"route":       ".-xoj2",
-	"share":       ".s",
+	"route":       ".-xoj2J",
+	"share":       ".sml",
 	"unconfirmed": ".lf",
-	"content":     ".-xXidr",
+	"content":     ".-xXidrf",
 	"box1":        ".-xf",
 	"box2":        ".-xf",
 	"box3":        ".-xf",

@@ -12,7 +12,7 @@ import (
 
 // contentCondition says whether a service needs the ticket about content canaries: only those with a link and an
 // attachment fail, or cannot be sent. The ticket stays open until one has arrived, so a filter that always stops them
-// causes only one.
+// causes only one. If only a few fail, the flap suppression applies.
 func (m *Machine) contentCondition(v *verdict.Verdict) condition {
 	if r := v.Content.Refusal; r != nil {
 		return condition{holds: true, since: r.Since, isDue: m.now.Sub(r.Since) >= m.timing.Ticket}
@@ -24,7 +24,11 @@ func (m *Machine) contentCondition(v *verdict.Verdict) condition {
 	}
 
 	isPlainWell := v.Trouble() == nil && v.Content.PlainArrived.After(f.From)
-	return condition{holds: isPlainWell, since: f.From, isDue: f.Length() >= m.timing.Ticket}
+	c := condition{holds: isPlainWell, since: f.From, isDue: f.Length() >= m.timing.Ticket}
+	if v.Content.Share != nil {
+		c.shares = []verdict.Share{*v.Content.Share}
+	}
+	return c
 }
 
 // mailboxCondition says whether a service needs the ticket about single test mailboxes that get no mail. It needs none

@@ -280,17 +280,23 @@ func (f *flow) addDetail(v *verdict.Verdict, detail string, s span) {
 		if s.mark != '2' {
 			found.Routes = f.routes[:1]
 		}
-		if isOneOf(s.mark, "j2") {
+		if s.mark == 'J' {
+			found.Tried = []string{v.Service}
+		}
+		if isOneOf(s.mark, "j2J") {
 			found.Cause.Reason = vote.Junked
 		}
 		v.ByRoute = append(v.ByRoute, verdict.Share{Finding: found, Failed: 1, IsOutsiders: s.mark == 'o'})
 	case detail == "share":
-		if v.Share != nil {
-			v.Share = new(*v.Share)
-			v.Share.IsSlight = true
+		exceeds := map[byte]float64{'m': verdict.LargeShare / 2, 'l': verdict.LargeShare}[s.mark]
+		for _, sh := range []**verdict.Share{&v.Share, &v.Content.Share} {
+			if *sh != nil {
+				*sh = new(**sh)
+				(*sh).IsSlight, (*sh).Exceeds = true, exceeds
+			}
 		}
 		for i := range v.ByRoute {
-			v.ByRoute[i].IsSlight = true
+			v.ByRoute[i].IsSlight, v.ByRoute[i].Exceeds = true, exceeds
 		}
 	case detail == "unconfirmed":
 		v.Unconfirmed = &verdict.Share{Finding: found, Lost: lostShares[s.mark]}
@@ -359,6 +365,8 @@ func (f *flow) describeContent(mark byte, found verdict.Finding) verdict.Content
 		return verdict.Content{IsFailing: true}
 	case 'r':
 		return verdict.Content{Refusal: &verdict.ContentRefusal{Route: f.routes[0], Since: found.From, Region: "c"}}
+	case 'f':
+		return verdict.Content{Trouble: &found, Share: &verdict.Share{Finding: found}, PlainArrived: f.arrived}
 	case 'X', 'i':
 		found.Tried = []string{nameService("in")}
 	}

@@ -21,7 +21,7 @@ type Cause struct {
 	Since     time.Time     // when it joined the alert's incident, or zero if that opened with it
 	Until     time.Time     // when it last held
 	Confirmed time.Time     // of the newest evidence that the service cannot be tested
-	Worked    time.Time     // when the service's newest test message was sent that has arrived
+	Worked    time.Time     // when the last test message was sent that arrived before the trouble
 	Turn      time.Duration // in which each region tries the service once
 	IsCurrent bool
 

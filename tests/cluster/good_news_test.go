@@ -146,11 +146,12 @@ func TestAnOutageThatWasOurOwnAccountIsTakenBack(t *testing.T) {
 				w.awaitRoomAlert()
 				w.awaitText(10*time.Minute, 1, "this was no outage")
 				w.awaitCannotTest(0)
+				before := len(w.findPosts(alertMark))
 				time.Sleep(20 * time.Minute)
 
 				w.wantNoPostWith(canTestAgain, "has recovered")
-				if alerts := w.findPosts(alertMark); len(alerts) != 1 {
-					w.Errorf("want one alert about an outage: %q", alerts)
+				if alerts := w.findPosts(alertMark); len(alerts) != before {
+					w.Errorf("it is still called an outage: %q", alerts)
 				}
 				if headline := w.readPublicHeadline(); strings.Contains(headline, "stuck") {
 					w.Errorf("users read %q", headline)

@@ -276,3 +276,20 @@ func TestOneCauseIsASpamFilterThatRefusesEverybody(t *testing.T) {
 		b.wantInNoPost("no alert is sent")
 	})
 }
+
+// The outside provider bounces everybody's mail for hours, which uses up the follow-ups. Each domain has a turn only
+// every hour or so, but the resolve must not wait for that.
+func TestOneCauseIsTestedFirstAfterItsRepair(t *testing.T) {
+	skipIfShort(t)
+	inWorld(t, ownServersFile(12), func(b *bubble) {
+		b.startOwnServers(12)
+		b.must(b.StartCluster(b.Context()))
+		time.Sleep(5 * time.Minute)
+		b.Outside1.Set(mailsim.RcptReply("550 5.7.1 Message rejected as spam"), mailsim.In)
+		b.wantAlertsAfter(2*time.Hour, 1)
+
+		b.Outside1.Set(mailsim.Normal, mailsim.In)
+		b.within(20*time.Minute, "the resolve", func() bool { return !b.Pager.Incidents()[0].Open() })
+		b.wantAlertsAfter(15*time.Minute, 1)
+	})
+}

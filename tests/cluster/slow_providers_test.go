@@ -80,7 +80,7 @@ func TestSlowProvidersChangeNothing(t *testing.T) {
 		for _, trouble := range slices.Sorted(maps.Keys(pacedTroubles)) {
 			name := setup + "/" + trouble
 			rows := slices.DeleteFunc(slices.Clone(paces), func(p pace) bool {
-				isStuckFirst := trouble == "blocked" && p.bounce > 2*time.Minute // a limit of promise 2
+				isStuckFirst := trouble == "blocked" && p.bounce > 2*time.Minute // see TestAnOutageThatWasOurOwnAccountIsTakenBack
 				return isStuckFirst || !*allPaces && !slices.Contains(pacedSample, name+"/"+p.name)
 			})
 			if len(rows) == 0 {

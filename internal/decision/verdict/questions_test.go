@@ -43,15 +43,17 @@ var questions = map[string]func(judgement) string{
 		}
 		return joinEach(shares, "\n", func(sh Share) string { return sayWhether(sh.IsSlight, "slight") })
 	},
-	"loss":          func(j judgement) string { return formatTime("losing since ", j.Share.LosingSince) },
-	"span":          func(j judgement) string { return formatSpan(j.Trouble()) },
-	"cause":         func(j judgement) string { return formatCause(j.Trouble()) },
-	"condition":     func(j judgement) string { return string(j.Condition()) },
-	"inferred":      func(j judgement) string { return sayWhether(j.Trouble().IsInferred(j.Service), "inferred") },
-	"tried":         func(j judgement) string { return strings.Join(j.Trouble().Tried, " ") },
-	"bad-regions":   func(j judgement) string { return joinEach(j.Regional, "\n", formatBadRegion) },
-	"bad-routes":    func(j judgement) string { return joinEach(j.ByRoute, "\n", formatBadRoute) },
-	"bad-mailboxes": func(j judgement) string { return joinEach(j.Mailboxes, "\n", formatBadMailbox) },
+	"exceeds":        func(j judgement) string { return sayIf(j.Share.Exceeds > 0, fmt.Sprintf("1/%.0f", 1/j.Share.Exceeds)) },
+	"content-slight": func(j judgement) string { return sayWhether(j.Content.Share.IsSlight, "slight") },
+	"loss":           func(j judgement) string { return formatTime("losing since ", j.Share.LosingSince) },
+	"span":           func(j judgement) string { return formatSpan(j.Trouble()) },
+	"cause":          func(j judgement) string { return formatCause(j.Trouble()) },
+	"condition":      func(j judgement) string { return string(j.Condition()) },
+	"inferred":       func(j judgement) string { return sayWhether(j.Trouble().IsInferred(j.Service), "inferred") },
+	"tried":          func(j judgement) string { return strings.Join(j.Trouble().Tried, " ") },
+	"bad-regions":    func(j judgement) string { return joinEach(j.Regional, "\n", formatBadRegion) },
+	"bad-routes":     func(j judgement) string { return joinEach(j.ByRoute, "\n", formatBadRoute) },
+	"bad-mailboxes":  func(j judgement) string { return joinEach(j.Mailboxes, "\n", formatBadMailbox) },
 	"setup-trouble": func(j judgement) string {
 		return joinParts(formatSpan(j.SetupTrouble), formatCause(j.SetupTrouble))
 	},
@@ -68,7 +70,7 @@ var questions = map[string]func(judgement) string{
 
 	// The content canaries.
 	"content-trouble": func(j judgement) string {
-		return joinParts(formatSpan(j.Content.Trouble), sayIf(j.Content.IsShare, "a share"))
+		return joinParts(formatSpan(j.Content.Trouble), sayIf(j.Content.Share != nil, "a share"))
 	},
 	"content-failing": func(j judgement) string { return sayWhether(j.Content.IsFailing, "failing") },
 	"content-refusal": func(j judgement) string { return formatContentRefusal(j.Content.Refusal) },

@@ -36,29 +36,43 @@ func (c *sample) failedAtSender() bool {
 	return c.IsUnsubmitted() && c.Stage <= probes.StageAuth && !c.IsScan
 }
 
-// markRepairedSenders sets Ballot.IsSenderRepaired. It replaces the verdicts that change, since earlier results share
-// them.
+// isHindered reports whether the region has no result because of the monitor's own accounts.
+func (b *Ballot) isHindered() bool {
+	return b.Vote.Reason == vote.OutsideFails || b.Vote.Reason == vote.OwnAccount
+}
+
+// setSenderRepaired sets IsSenderRepaired in one ballot. It replaces the verdict if that changes, since earlier results
+// share it.
+func setSenderRepaired(verdicts []*Verdict, service, ballot int, isRepaired bool) {
+	if v := verdicts[service]; v.Ballots[ballot].IsSenderRepaired != isRepaired {
+		changed := *v
+		changed.Ballots = slices.Clone(v.Ballots)
+		changed.Ballots[ballot].IsSenderRepaired = isRepaired
+		verdicts[service] = &changed
+	}
+}
+
+// markRepairedSenders sets Ballot.IsSenderRepaired anew, for the canaries that have failed at their sender.
 func (j *Judge) markRepairedSenders(verdicts []*Verdict) {
-	isHindered := func(b Ballot) bool { return b.Vote.Reason == vote.OutsideFails || b.Vote.Reason == vote.OwnAccount }
-	if !slices.ContainsFunc(verdicts, func(v *Verdict) bool { return slices.ContainsFunc(v.Ballots, isHindered) }) {
+	if !slices.ContainsFunc(verdicts, func(v *Verdict) bool { return v.Count((*Ballot).isHindered) > 0 }) {
 		return
+	}
+
+	for service, v := range verdicts {
+		for i := range v.Ballots {
+			setSenderRepaired(verdicts, service, i, false)
+		}
 	}
 
 	inbound := j.listInbound()
 	newest := findNewestBySender(inbound)
 	for _, s := range inbound {
 		for i, region := range s.voters.Members() {
-			v := verdicts[s.services[0]]
-			isRepaired := false
+			isHindered := verdicts[s.services[0]].Ballots[i].isHindered()
 			for from, c := range s.listSenders(region) {
-				isRepaired = isRepaired || isHindered(v.Ballots[i]) && c.failedAtSender() && newest[from].kind == arrived
-			}
-
-			if isRepaired != v.Ballots[i].IsSenderRepaired {
-				changed := *v
-				changed.Ballots = slices.Clone(v.Ballots)
-				changed.Ballots[i].IsSenderRepaired = isRepaired
-				verdicts[s.services[0]] = &changed
+				if isHindered && c.failedAtSender() && newest[from].kind == arrived {
+					setSenderRepaired(verdicts, s.services[0], i, true)
+				}
 			}
 		}
 	}

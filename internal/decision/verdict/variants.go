@@ -17,7 +17,7 @@ import (
 // Content is what a service's content canaries show while its plain mail arrives.
 type Content struct {
 	Trouble *Finding // their blockage or failing share, or nil if they have neither
-	IsShare bool
+	Share   *Share   // the same, if it is a failing share
 
 	// PlainArrived shows that plain mail to the same mailbox works. Each region of a quorum has received a plain canary
 	// that was sent at this time or later.
@@ -138,7 +138,8 @@ func describeContent(own, whole *scope) (content Content) {
 		case s.isBlocked():
 			content = Content{Trouble: new(s.exportBlockage(s.lastBlockage(), service).Finding)}
 		case s.wholeShare() != nil:
-			content = Content{Trouble: new(s.exportShare(s.wholeShare(), service).Finding), IsShare: true}
+			sh := s.exportShare(s.wholeShare(), service)
+			content = Content{Trouble: &sh.Finding, Share: &sh}
 		}
 	}
 
