@@ -1,10 +1,13 @@
 package incident
 
 import (
+	"cmp"
 	"slices"
+	"time"
 
 	"mailquorum/internal/api"
 	"mailquorum/internal/decision/verdict"
+	"mailquorum/internal/instant"
 )
 
 // This file takes back an outage that was only a block of the monitor's own account. Until their bounces are back, the
@@ -16,7 +19,7 @@ import (
 func (o *outage) dropMistaken() (isEmpty bool) {
 	for _, x := range o.Members {
 		if o.isMistaken(x) {
-			o.Mistaken = sortedSet(append(o.Mistaken, x.Service))
+			o.Mistaken, o.TakenBack = sortedSet(append(o.Mistaken, x.Service)), o.now
 			o.Services = slices.DeleteFunc(o.Services, func(service string) bool { return service == x.Service })
 			o.Suspicions = slices.DeleteFunc(o.Suspicions, func(d api.Suspicion) bool { return d.Service == x.Service })
 		}
@@ -41,8 +44,16 @@ func (o *outage) isMistaken(x *member) bool {
 // wasMistaken reports whether the incident has ended because all of its outage was a block of our own account.
 func (o *outage) wasMistaken() bool { return len(o.Members) == 0 && o.Mistaken != nil }
 
-// hasLostAlert reports whether the alert about a service's outage has just been taken back.
-func (m *Machine) hasLostAlert(service string) bool {
-	isRecent := m.s.isOpen() || m.now.Sub(m.s.Closed) < m.timing.Blind
-	return m.s.Alerts > 0 && isRecent && slices.Contains(m.s.Mistaken, service)
+// lostAlert returns since when our account is blocked, if the alert about a service's outage has just been taken back.
+// Otherwise it returns zero.
+func (m *Machine) lostAlert(v *verdict.Verdict) (since time.Time) {
+	if m.s.Alerts == 0 || m.now.Sub(m.s.TakenBack) >= m.timing.Blind || !slices.Contains(m.s.Mistaken, v.Service) {
+		return since
+	}
+	for _, b := range v.Ballots {
+		if began := b.Account.Since; !began.IsZero() && began.Before(m.s.TakenBack) {
+			since = instant.Min(cmp.Or(since, began), began)
+		}
+	}
+	return since
 }

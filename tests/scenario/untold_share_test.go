@@ -92,7 +92,8 @@ func TestASteadyShareGetsTwoTicketsAMonth(t *testing.T) {
 // Some mail has been late for hours when all of it stops at 13:00.
 func TestAStopIsDatedFromItsOwnStart(t *testing.T) {
 	t.Parallel()
-	_, told := playTellings(t, oneHost+"until 13:20\n09:00 all:inbound late after 2m upto 4m share 20%\n13:00 all:inbound hold", 1, 4*time.Hour)
+	story := "until 13:20\n09:00 all:inbound late after 2m upto 4m share 20%\n13:00 all:inbound hold"
+	_, told := playTellings(t, oneHost+story, 1, 4*time.Hour)
 	i := slices.IndexFunc(told, func(n Said) bool { return n.IsAlert })
 	if i < 0 {
 		t.Fatal("nobody is woken")

@@ -27,8 +27,8 @@ func (st *shareTest) measure(sp *spell) (isSlight bool, exceeds float64) {
 // newest returns the canaries by which the size of a share is judged.
 func (sp *spell) newest() []trial { return sp.trials[max(0, len(sp.trials)-2*recentTrials):] }
 
-// isClearlyAbove reports whether, going back from the newest canary, so many have failed that a failing fraction of the mail
-// would explain it only with a chance below slightChance.
+// isClearlyAbove reports whether, going back from the newest canary, so many have failed that a failing fraction of
+// the mail would explain it only with a chance below slightChance.
 func (sp *spell) isClearlyAbove(fraction float64) bool {
 	trials, failed := sp.newest(), 0
 	for n := 1; n <= len(trials); n++ {
