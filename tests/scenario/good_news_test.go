@@ -60,3 +60,27 @@ func TestAccountsThatAreBlockedTogetherWakeOnce(t *testing.T) {
 		t.Errorf("%.600v", err)
 	}
 }
+
+// Bounces that take longer than the alert, or even than the deadline, take the outage back once and for all. Mail that
+// is held after them is an outage again.
+func TestAnOutageIsTakenBackOnlyForOurOwnBounces(t *testing.T) {
+	stories := map[string]string{
+		"held afterwards": "+0m-+20m all:outbound bounce 550 5.1.8 after 6m\n+20m all:outbound hold\nuntil +45m\nexpect 3 alerts",
+	}
+	for _, after := range []string{"4m", "5m", "8m"} {
+		stories[after] = "+0m all:outbound bounce 550 5.1.8 after " + after + "\nuntil +40m\n" +
+			"expect 1 opened blind\nexpect opened blind by +14m\nexpect 2 alerts"
+	}
+
+	for name, story := range stories {
+		s, err := Parse(name, "regions a\noutside 1\nworked\ncontent off\nage 30m\n"+story)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for seed := uint64(1); seed <= 2; seed++ {
+			if err := s.Vary(seed).Run().Err(); err != nil {
+				t.Errorf("%s, seed %d: %.600v", name, seed, err)
+			}
+		}
+	}
+}
