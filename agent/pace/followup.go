@@ -123,7 +123,7 @@ type attempt uint8
 const (
 	settled   attempt = iota // it was sent, or would have shown nothing
 	unpaid                   // too little is left of a reserve
-	postponed                // the account has sent too many just now
+	postponed                // the route or the account has sent too many just now
 )
 
 // sendFollowUp sends one canary, on the first of these routes whose reserves allow it. spared is the fraction of each
@@ -136,6 +136,11 @@ func (p *Pacer) sendFollowUp(now time.Time, lanes []*lane, spared float64, asker
 	result := settled
 	for _, l := range lanes {
 		if !p.isUseful(l.Route) {
+			continue
+		}
+		if next := l.sent.Add(p.timing.FollowUp); next.After(now) { // the verdict may not know of that canary yet
+			result = postponed
+			plan.WakeBy(next)
 			continue
 		}
 		if slices.ContainsFunc(l.reserves, func(r *reserve) bool { return !r.allows(now, spared, asker) }) {

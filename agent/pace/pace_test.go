@@ -206,3 +206,43 @@ func TestNothingElseUsesUpWhatAnOutageNeeds(t *testing.T) {
 		})
 	}
 }
+
+// Two doubts, or one whose start moves, must not each get a canary before the verdict has heard of the first.
+func TestARouteSendsNoTwoFollowUpsAtOnce(t *testing.T) {
+	g := newRegion(newRoster(1), 0)
+	g.run(time.Minute, verdict.Verdict{})
+
+	from, doubt := g.now, verdict.Doubt{Services: []int{0}, Routes: 1, Regions: 1, MinGap: time.Minute, Asker: -1}
+	for range 3 {
+		doubt.Since = g.now
+		g.run(time.Second, verdict.Verdict{}, doubt)
+	}
+	if n := g.count(from, true); n != 1 {
+		t.Errorf("%d follow-ups within three seconds, want one", n)
+	}
+	if g.run(time.Second, verdict.Verdict{}, doubt); g.count(from, true) != 2 {
+		t.Errorf("%d follow-ups after that, want the postponed one too", g.count(from, true))
+	}
+}
+
+func TestAFullHourHasNoRoomForOptionalCanaries(t *testing.T) {
+	for isFull, want := range map[bool]int{false: 2, true: 0} {
+		r := newRoster(1)
+		r.Services[0].ContentInterval = 30 * time.Minute
+		g := &region{now: start}
+		routes := []observer.Route{{Route: 0}, {Route: 1}}
+		for route := range 2 {
+			routes = append(routes, observer.Route{Route: route, Variant: roster.Variant{IsContent: true}})
+		}
+		g.Pacer = New(g.now, r, 0, routes, func(observer.Route) bool { return true })
+		g.run(time.Minute, verdict.Verdict{})
+
+		g.sent = nil
+		g.Recheck(g.now, routes[0])
+		g.run(30*time.Minute, verdict.Verdict{IsHourFull: isFull})
+		optional := slices.DeleteFunc(slices.Clone(g.sent), func(c canary) bool { return !c.IsFollowUp && !c.IsContent })
+		if turns := len(g.sent) - len(optional); len(optional) != want || turns != 15 {
+			t.Errorf("full=%t: %d turns and %v, want 15 and %d others", isFull, turns, optional, want)
+		}
+	}
+}

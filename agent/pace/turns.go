@@ -104,7 +104,8 @@ func (p *Pacer) takeTurns(now time.Time, result *verdict.Result, plan *Plan) {
 	for _, st := range p.schedules {
 		if !st.next.After(now) {
 			region, route := st.assign()
-			if l := p.lane(route); region == p.region && l != nil {
+			isLeftOut := st.isContent && isHourFull(result, st.service)
+			if l := p.lane(route); region == p.region && l != nil && !isLeftOut {
 				l.sent = now
 				plan.Canaries = append(plan.Canaries, Due{Route: l.Route})
 				st.missed = nil

@@ -11,9 +11,6 @@ import (
 	"mailquorum/internal/roster"
 )
 
-// addUpWindow is the time within which short blockages add up to an alert.
-const addUpWindow = 30 * time.Minute
-
 // Before an incident closes, mail must keep working for a time that is called its hold-down.
 const (
 	firstHoldDown  = time.Minute      // after a first blockage
@@ -110,7 +107,7 @@ const clearLull = time.Minute
 func (c *course) add(b verdict.Blockage, alertAfter time.Duration, t roster.Timing) {
 	c.blockages = append(c.blockages, b)
 	c.added = append(c.added, b)
-	for b.From.Sub(c.added[0].Until) > t.Scale(addUpWindow) {
+	for b.From.Sub(c.added[0].Until) > t.Scale(verdict.AddUpWindow) {
 		c.added = c.added[1:]
 	}
 

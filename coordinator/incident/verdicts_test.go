@@ -136,7 +136,10 @@ func (f *flow) judge(ro *roster.Roster, column int, mark byte, tried []string) *
 	for _, arrival := range f.arrivals {
 		v.Own.Arrival = instant.Max(v.Own.Arrival, arrival)
 	}
-	v.IsInDoubt, v.AwaitsMail = mark == 'd', mark == 'w'
+	v.IsInDoubt = mark == 'd'
+	if isOneOf(mark, "dwo") {
+		v.Proof = verdict.Proof{Lacking: 1, HasSetback: mark != 'w'}
+	}
 	if b := v.Blockage(); b != nil {
 		b.IsCurrent = v.IsQuorum((*verdict.Ballot).IsDown)
 	} else if mark == 'b' {
@@ -303,6 +306,8 @@ func (f *flow) addDetail(v *verdict.Verdict, detail string, s span) {
 		if s.mark == 'l' {
 			v.Unconfirmed.LosingSince = s.from
 		}
+	case detail == "proof":
+		v.Proof = verdict.Proof{Lacking: 1, HasSetback: s.mark == 'x'}
 	case detail == "own":
 		f.addOwn(&v.Own, s)
 	case detail == "content":
@@ -384,12 +389,14 @@ func judgeGroup(ro *roster.Roster, group []*flow, column int, verdicts map[strin
 	}
 
 	var latest verdict.Latest
+	lacking := 0
 	for _, f := range group {
 		if mark := f.findLine(f.label, "").markAt(column); isOneOf(mark, "XSLi") {
 			verdicts[f.service.Name] = f.judge(ro, column, groupMark, tried)
 		} else {
 			verdicts[f.service.Name] = f.judge(ro, column, mark, nil)
 		}
+		lacking = max(lacking, verdicts[f.service.Name].Proof.Lacking)
 		latest.Delivered = instant.Max(latest.Delivered, f.latest.Delivered)
 		latest.Stuck = instant.Max(latest.Stuck, f.latest.Stuck)
 		latest.Late = instant.Max(latest.Late, f.latest.Late)
@@ -397,5 +404,6 @@ func judgeGroup(ro *roster.Roster, group []*flow, column int, verdicts map[strin
 	}
 	for _, f := range group {
 		verdicts[f.service.Name].Latest = latest
+		verdicts[f.service.Name].Proof.Lacking = lacking
 	}
 }

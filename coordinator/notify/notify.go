@@ -118,6 +118,9 @@ type Event struct {
 	// IsBadNews is set on a resolve that must not look like a recovery, such as the end of a silence while mail fails.
 	IsBadNews bool `json:"bad_news,omitempty"`
 
+	// SeemsOver is set on an update which says that mail seems to work again.
+	SeemsOver bool `json:"seems_over,omitempty"`
+
 	// Earlier holds the alert's earlier triggers that may have reached a destination, oldest
 	// first. The pipeline fills it in.
 	Earlier []Event `json:"-"`
@@ -128,6 +131,10 @@ type Event struct {
 	// IsOpenThere is set if the destination has accepted the alert of this outage before, so that the event wakes nobody.
 	// The pipeline fills it in for Config.Needed.
 	IsOpenThere bool `json:"-"`
+
+	// IsQuietThere is like IsOpenThere, but never set for a pager. An update opens its alert again if somebody has
+	// resolved that by hand.
+	IsQuietThere bool `json:"-"`
 
 	// IsCopy is set if another coordinator says that it has sent this trigger, and the destination would show both.
 	// That may be a lie, so a copy is complete. The pipeline fills it in.

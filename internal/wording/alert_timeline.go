@@ -44,6 +44,9 @@ func (t DeliveryTrouble) TimelineLine(event api.EventKind, before []MailFault, n
 	case api.EventLowered:
 		return paragraphOf("This is no longer an outage.", headline, suppressed)
 	case api.EventEased:
+		if len(faults) == 0 && t.LacksProof {
+			return "Mail seems to work again. The alert stays open until more test messages have arrived."
+		}
 		return paragraphOf(onlyIf(news.Eased != nil, "The alert is no longer about "+news.Eased.String()+"."), headline)
 	case api.EventNamed:
 		if !t.hasOtherSuspects(before) && t.Changes == nil {

@@ -14,7 +14,7 @@ var decisionBugs = []bug{
 		"return s.regions[region].arrived })", "return instant.Max(s.regions[region].arrived, s.regions[0].arrived) })"),
 	inDecision("one expired shared password is an outage", "verdict/blockage.go", " && s.spansLogins(all)", ""),
 	inDecision("a silent region's old failures keep a blockage current", "verdict/blockage.go", " || !s.states[r.region].Fresh", ""),
-	inDecision("a lone region needs only two failures", "verdict/run.go", "max(2, 4/s.quorum.Size())", "2"),
+	inDecision("a lone region needs only two failures", "verdict/run.go", "max(n, 2*n/s.quorum.Size())", "n"),
 	inDecision("failures on one route of two make a blockage", "verdict/run.go", " && w.testableRoutes()&^r.routes == 0", ""),
 	inDecision("one region decides that the MX records are broken", "verdict/judge.go", "g.quorum.Agree(agreeing)", "agreeing != 0"),
 	inDecision("the verdict's cache misses that a region abstains", "verdict/judge.go", " && a.Abstains == b.Abstains", ""),

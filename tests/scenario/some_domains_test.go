@@ -81,7 +81,7 @@ func TestTriesLeaveEnoughForARelapse(t *testing.T) {
 	s, err := Parse("untried", `regions a b c
 domains 60
 outside 1
-limit 30 500
+limit 30 350
 worked
 age 10m
 +0m-+30m all:inbound hold

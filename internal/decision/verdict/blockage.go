@@ -38,9 +38,7 @@ func (s *scope) findBlockages() {
 		confirming := failures[slices.IndexFunc(failures, func(c *sample) bool { return !c.at.Before(b.from) })]
 		b.from = instant.Max(failures[0].at, b.from.Add(-confirming.noticed.Sub(confirming.at)))
 
-		b.isCurrent = s.agree(slices.DeleteFunc(slices.Clone(b.runs), func(r *run) bool {
-			return !r.isOpen || !s.states[r.region].Fresh
-		}))
+		b.isCurrent = s.isCurrent(b)
 		if !b.isCurrent {
 			// A quorum may still see an earlier blockage. This one then lies within it, and must not take its place as the
 			// newest. Otherwise a single region could hide a stop, by reporting failures and arrivals in turn.
@@ -48,6 +46,7 @@ func (s *scope) findBlockages() {
 				continue
 			}
 			b.ended = s.quorum.Majority().Since(func(region int) time.Time { return s.firstArrival(region, b.until) })
+			b.until = instant.Max(b.until, s.findHeldUntil(b))
 		}
 		s.blockages = append(s.blockages, b)
 	}
@@ -57,6 +56,26 @@ func (s *scope) findBlockages() {
 			c.isExplained = true
 		}
 	}
+}
+
+// isCurrent reports whether a quorum of a blockage's regions is in contact, and still has only failures.
+func (s *scope) isCurrent(b *blockage) bool {
+	return s.agree(slices.DeleteFunc(slices.Clone(b.runs), func(r *run) bool { return !r.isOpen || !s.states[r.region].Fresh }))
+}
+
+// findHeldUntil returns until when the canaries that a blockage has held show it in a quorum, or zero. In a region whose
+// next arrival was such a canary, a further one would have been overdue too, unless it was sent just before the release.
+func (s *scope) findHeldUntil(b *blockage) time.Time {
+	if b.ended.IsZero() {
+		return time.Time{}
+	}
+	return s.quorum.Until(func(region int) time.Time {
+		r := &s.regions[region]
+		if i := r.arrivalAfter(b.until); i < len(r.arrivals) && !r.arrivals[i].noticed.IsZero() {
+			return instant.Min(r.arrivals[i].Known, b.ended).Add(-r.arrivals[i].noticed.Sub(r.arrivals[i].at))
+		}
+		return time.Time{}
+	})
 }
 
 // hasUnconfirmedPart reports whether a group has only a few domains, and one of them has had a single failure. One slow
@@ -90,7 +109,7 @@ func (s *scope) agree(runs []*run) bool {
 }
 
 // findOverlaps returns the periods in which a quorum of regions was failing at the same time. A region is failing from
-// the first to the last failure of an unbroken run.
+// the first to the last failure of an unbroken run. While regions only wait for their next canary, a period goes on.
 func (s *scope) findOverlaps() (overlaps []*blockage) {
 	type edge struct {
 		at    time.Time
@@ -116,7 +135,10 @@ func (s *scope) findOverlaps() (overlaps []*blockage) {
 			active = append(active, e.run)
 		}
 
-		switch isAgreed := s.agree(active); {
+		switch isAgreed, last := s.agree(active), len(overlaps)-1; {
+		case isAgreed && open == nil && last >= 0 && s.isCurrent(overlaps[last]):
+			open, overlaps = overlaps[last], overlaps[:last]
+			open.runs = append(open.runs, e.run)
 		case isAgreed && open == nil:
 			open = &blockage{from: e.at, runs: slices.Clone(active)}
 		case isAgreed && e.isEnd == 0:
@@ -145,7 +167,7 @@ func (s *scope) mayBeChance(b *blockage) bool {
 		counts[c.Region]++
 	}
 	shortest := s.quorum.Reached(func(region int) int { return counts[region] })
-	if shortest >= max(certainRun, 2*certainRun/s.quorum.Size()) {
+	if shortest >= s.runNeeded(true) {
 		return false
 	}
 
@@ -215,17 +237,6 @@ func (s *scope) firstArrival(region int, t time.Time) time.Time {
 	return time.Time{}
 }
 
-// hasLeaked reports whether, during a blockage, a region's mail has arrived and then failed again. That happens when
-// most of the mail fails, but not all, so the arrivals that end the blockage may be luck too. A canary counts as soon
-// as it is overdue, because a refusal looks just like that if nobody reads the relay's bounces.
-func (s *scope) hasLeaked(b *blockage) bool {
-	return slices.ContainsFunc(s.samplesDuring(b), func(c *sample) bool {
-		through := s.firstArrival(c.Region, b.from)
-		hasFailed := c.kind == refused || c.kind == absent
-		return hasFailed && s.routes.Has(c.Route) && !through.IsZero() && !c.at.Before(through)
-	})
-}
-
 // Mail that is still absent after a blockage keeps the incident open for some time.
 const (
 	backlogWait    = 10 * time.Minute // after the latest arrival of mail that was held
@@ -243,7 +254,7 @@ func (s *scope) exportBlockage(b *blockage, service int) Blockage {
 	}
 
 	// The incident stays open only for mail that is missing in most regions. A relay's mail does not count, since
-	// it may have bounced without our knowing.
+	// it may have bounced without our knowing, and neither does that of a route which loses its mail anyway.
 	var waiting Set
 	moved := b.ended
 	for _, c := range s.samplesDuring(b) {
@@ -251,7 +262,7 @@ func (s *scope) exportBlockage(b *blockage, service int) Blockage {
 			moved = instant.Max(moved, c.Known)
 		}
 		mayHaveBounced := s.roster.Services[c.Service].Routes[c.Route].MaySuppress
-		if (c.kind == absent || c.kind == pending) && !mayHaveBounced {
+		if (c.kind == absent || c.kind == pending) && !mayHaveBounced && !s.isIsolated(c) {
 			waiting |= 1 << c.Region
 		}
 	}

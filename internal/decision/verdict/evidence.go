@@ -1,7 +1,6 @@
 package verdict
 
 import (
-	"slices"
 	"time"
 
 	"mailquorum/internal/decision/quorum"
@@ -47,27 +46,6 @@ func (s *scope) findLatest() (l Latest) {
 		}
 	}
 	return l
-}
-
-// awaitsMail reports whether new mail is still missing: either the very newest canary, or the newest two of each region
-// of a quorum. That may be the start of an outage which is not confirmed yet, even if older mail keeps arriving.
-func (s *scope) awaitsMail() bool {
-	var answered, once, twice Set
-	for _, c := range slices.Backward(s.samples) {
-		isCounted := s.voters.Has(c.Region) && s.routes.Has(c.Route) && !answered.Has(c.Region)
-		switch {
-		case !isCounted:
-		case c.kind == arrived:
-			answered |= 1 << c.Region
-		case c.IsScan, c.isExplained, c.kind.isInconclusive(), s.isIsolated(c):
-		case answered == 0:
-			return true
-		default:
-			twice |= once & (1 << c.Region)
-			once |= 1 << c.Region
-		}
-	}
-	return s.quorum.Agree(twice)
 }
 
 // isStuck reports whether a sample that has not arrived was refused or is overdue, whoever is to blame. A canary that

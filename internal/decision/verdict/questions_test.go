@@ -102,9 +102,12 @@ var questions = map[string]func(judgement) string{
 	},
 
 	// The newest mail, and the path.
-	"arrival":  func(j judgement) string { return formatTime("sent at ", j.Arrived) },
-	"latest":   func(j judgement) string { return formatLatest(j.Latest) },
-	"waiting":  func(j judgement) string { return sayWhether(j.AwaitsMail, "waiting") },
+	"arrival": func(j judgement) string { return formatTime("sent at ", j.Arrived) },
+	"latest":  func(j judgement) string { return formatLatest(j.Latest) },
+	"proof": func(j judgement) string {
+		return joinParts(fmt.Sprint(j.Proof.Lacking, " lacking"), sayIf(j.Proof.HasSetback, "after a setback"))
+	},
+	"hour":     func(j judgement) string { return sayWhether(j.IsHourFull, "full") },
 	"usual-mx": func(j judgement) string { return sayWhether(j.MXUnchanged, "known to be usual") },
 	"changes": func(j judgement) string {
 		return joinEach(j.Changes(), "\n", func(c vote.Change) string { return formatTime(c.New+" at ", c.At) })

@@ -33,7 +33,12 @@ type scope struct {
 	regions   []regionResults // each region's results, by its index in the roster
 	blockages []*blockage
 	shares    []*share
+	lossEnded time.Time // when the newest share was over in which more than lossShare was lost, or zero
+	proof     proof
+	waiting   Set  // the regions that have enough mail under way
 	isInDoubt bool // some canaries have failed, and follow-ups have not cleared that up yet
+
+	isProvenBeside bool // the other directions supply its proof: see askForProofs
 
 	isSettingUp   bool      // the scope is a single domain whose mail has never worked
 	setupFailures []*sample // the failures of such a domain, once there are two
@@ -184,6 +189,8 @@ func (s *scope) findAllShares(up above, doubts *[]Doubt) {
 		return !isShared(sh) && (len(s.services) > 1 || sh.isWhole)
 	})
 
+	s.proof, s.waiting = s.findProof(), s.findWaiting()
+
 	// While the whole scope is in doubt, its domains or mailboxes ask for no follow-ups of their own. The canaries then go
 	// to others than the one that failed, which shows how far the trouble reaches.
 	f := s.followUp(doubts)
@@ -194,6 +201,9 @@ func (s *scope) findAllShares(up above, doubts *[]Doubt) {
 	}
 	if !up.isBlocked {
 		f.doubtBlockage()
+	}
+	if !up.isBlocked && s.isMinor() {
+		f.askForProof()
 	}
 	if !up.isInconclusive && !s.isContent && (len(s.services) == 1 || s.isInconclusiveForAll()) {
 		f.doubtInconclusiveRoutes()

@@ -171,6 +171,12 @@ func (d *drawing) configureService(s *roster.Service, key, value string) {
 	switch key {
 	case "for": // for=5m: the setting alerts.for, which is two minutes otherwise
 		s.For = d.parseDuration(value)
+	case "interval": // interval=4m30s: the time between two turns, which is two minutes otherwise
+		s.Interval = d.parseDuration(value)
+	case "unread-bounces": // the routes' senders are relays whose bounces nobody reads
+		for i := range s.Routes {
+			s.Routes[i].MaySuppress = true
+		}
 	case "slow": // slow=5m: the setting alerts.slow
 		s.Slow = d.parseDuration(value)
 	case "relay": // a relay sends the inbound mail of the first route, and nobody reads its bounces

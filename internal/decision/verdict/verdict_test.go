@@ -254,60 +254,6 @@ func TestAFloodOfGoodNewsEndsNoLoss(t *testing.T) {
 	}
 }
 
-// wantEndedBlockage checks that a verdict has one blockage, that this has ended, and whether a doubt remains.
-func wantEndedBlockage(t *testing.T, v *Verdict, isInDoubt bool) {
-	t.Helper()
-	if len(v.Blockages) != 1 {
-		t.Errorf("blockages after one outage = %+v, want one", v.Blockages)
-	}
-	if b := v.Blockage(); b != nil {
-		t.Errorf("open blockage after mail has arrived in a quorum = %+v, want none", b)
-	}
-	if v.IsInDoubt != isInDoubt {
-		t.Errorf("in doubt after the end of the blockage = %t, want %t", v.IsInDoubt, isInDoubt)
-	}
-}
-
-// When most of the mail fails, a blockage ends as soon as a quorum has been lucky once. That is no recovery.
-func TestFailuresAfterTheFirstArrivalKeepTheDoubt(t *testing.T) {
-	for _, failsAgain := range []bool{false, true} {
-		t.Run(fmt.Sprint("failsAgain=", failsAgain), func(t *testing.T) {
-			w := newWorld(3)
-			for region := range 3 {
-				w.addTurns(region, since(now.Add(-10*time.Minute)))
-			}
-			w.add(now, 0, 0, false)
-			w.add(now.Add(step), 0, 1, failsAgain)
-			w.add(now.Add(2*step), 1, 0, false)
-
-			wantEndedBlockage(t, w.judgeAt(now.Add(3*step), 3).Verdicts[0], failsAgain)
-		})
-	}
-}
-
-// Behind a relay whose bounces nobody reads, a refused message is only overdue. Its deadline comes long after the
-// incident would have closed.
-func TestOverdueMailAfterTheFirstArrivalKeepsTheDoubt(t *testing.T) {
-	for outcome, isInDoubt := range map[probes.Outcome]bool{probes.Delivered: false, probes.InFlight: true} {
-		t.Run(fmt.Sprint("the follow-up is ", outcome), func(t *testing.T) {
-			w := newWorld(3)
-			for region := range 3 {
-				w.addTurns(region, since(now.Add(-10*time.Minute)))
-			}
-			w.add(now, 0, 0, false)
-			w.add(now.Add(step), 1, 0, false)
-			w.add(now.Add(time.Second), 0, 1, false)
-			if followUp := &w.all[len(w.all)-1]; outcome == probes.InFlight {
-				followUp.Outcome = outcome
-				followUp.Latency = 0
-				followUp.Known = now.Add(time.Minute)
-			}
-
-			wantEndedBlockage(t, w.judgeAt(now.Add(time.Minute), 3).Verdicts[0], isInDoubt)
-		})
-	}
-}
-
 // All mail is held for 20 minutes. Two regions set their canaries aside for trouble of their own, and the third could
 // not find an excuse. That does not show that the delay is the third region's.
 func TestADelayThatOthersCouldNotWatchIsNotRegional(t *testing.T) {

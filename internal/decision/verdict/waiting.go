@@ -1,0 +1,117 @@
+package verdict
+
+import (
+	"slices"
+	"time"
+
+	"mailquorum/internal/roster"
+)
+
+// A region sends no more follow-ups than it takes to show a stop. Mail that is under way is a test that is still running:
+// if it is only held, it shows the end by itself. More of it would lengthen a queue, and use up the reserve that the
+// proof of the end needs. The region still takes its turns, and sends the single canaries that date a stop.
+
+// addSeries asks for a series of follow-ups from those of a doubt's regions that are not waiting for their mail.
+func (f *followUps) addSeries(d Doubt) {
+	if d.Routes&^f.scope.routes == 0 {
+		d.Regions &^= f.scope.waiting
+	}
+	f.addDoubt(d)
+}
+
+// findWaiting returns the regions that have sent enough canaries to show a stop since the last arrival in any region,
+// with one on each route. Unless mail is blocked, some canary must not have failed yet. Otherwise they were too few.
+func (s *scope) findWaiting() (waiting Set) {
+	var arrival time.Time
+	for _, region := range s.voters.Members() {
+		if all := s.regions[region].arrivals; len(all) > 0 && all[len(all)-1].Known.After(arrival) {
+			arrival = all[len(all)-1].Known
+		}
+	}
+
+	start := s.indexAt(arrival)
+	enough := s.runNeeded(s.wasPatchy(start)) * min(max(1, len(s.parts)), MaxTried)
+	recent := s.samples[start:]
+	mayShow := func(c *sample) bool { return s.isCounted(c) && c.isUnderWay() && c.noticed.IsZero() }
+	if len(recent) < enough || !s.isBlocked() && !slices.ContainsFunc(recent, mayShow) {
+		return 0
+	}
+
+	for _, region := range s.voters.Members() {
+		var routes Set
+		n := 0
+		for _, c := range recent {
+			if c.Region == region && s.isCounted(c) && (c.isUnderWay() || c.kind == refused) {
+				n++
+				routes |= 1 << c.Route
+			}
+		}
+		if n >= enough && routes == s.routes {
+			waiting |= 1 << region
+		}
+	}
+	return waiting
+}
+
+// isUnderWay reports whether a canary has been sent, and has neither arrived nor been refused.
+func (c *sample) isUnderWay() bool { return c.kind == pending || c.kind == absent }
+
+// patchySamples is how many canaries before a stop show whether mail was failing on and off.
+const patchySamples = 12
+
+// wasPatchy reports whether several of the canaries before the one with that index failed or were late. A few failures
+// in a row may then be chance.
+func (s *scope) wasPatchy(index int) bool {
+	bad := 0
+	for _, c := range s.samples[max(0, index-patchySamples):index] {
+		if isBad, _ := s.isFailedOrLate(c); isBad && s.isCounted(c) {
+			bad++
+		}
+	}
+	return bad > 1
+}
+
+// refusalGap is the shortest time between the canaries that look for the end of a refusal.
+const refusalGap = time.Minute
+
+// waitingGap returns the shortest time between the follow-ups of a blockage while all regions wait. Only a new canary
+// shows the end of a refusal, and mail whose bounces nobody reads may have been refused. Any other mail is waited for
+// until its deadline.
+func (s *scope) waitingGap(b *blockage) time.Duration {
+	mayHaveBounced := func(route int) bool { return s.service().Routes[route].MaySuppress }
+	if b.common.kind != absent || slices.ContainsFunc(s.routes.Members(), mayHaveBounced) {
+		return s.timing.Scale(refusalGap)
+	}
+	return s.timing.Deadline
+}
+
+// Some servers take only so much mail an hour from one domain for one recipient, and defer the rest: Stalwart takes 25
+// by default. Our own follow-ups would then be the next outage.
+const (
+	hourlyLimit = 25
+	maxTurnWait = 9*time.Minute + 30*time.Second // how long a proof may wait for scheduled canaries
+)
+
+// countSparedTurns returns how many canaries of the proof after the newest blockage are left to the schedule. That is
+// none, unless it is what keeps the hour of that blockage within hourlyLimit. Refused mail does not count there, and the
+// regions' own port 25 has no limit.
+func (s *scope) countSparedTurns() int {
+	b, service := s.lastBlockage(), s.service()
+	endsAtRegions := service.Path != nil && service.Path.Crossed()&service.Path.OfKind(roster.Monitor) != 0
+	if b == nil || b.common.kind == refused || s.parts != nil || s.isMinor() || endsAtRegions {
+		return 0
+	}
+
+	scheduled := int(s.timing.Scale(time.Hour)/service.Interval) + 1
+	toAlert := (s.runNeeded(false)+1)*s.voters.Len() - 1 // with those that date it, but not the first
+	excess := scheduled + toAlert + leastProof - hourlyLimit*s.routes.Len()
+	if turns := int(s.timing.Scale(maxTurnWait) / service.Interval); excess > 0 && excess <= turns {
+		return turns
+	}
+	return 0
+}
+
+// isHourFull reports whether a blockage of the last hour has left no room within hourlyLimit for a content canary.
+func (s *scope) isHourFull(now time.Time) bool {
+	return s.countSparedTurns() > 0 && now.Sub(s.lastBlockage().until) < s.timing.Scale(time.Hour)
+}
