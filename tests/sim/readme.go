@@ -25,6 +25,9 @@ func (m Monitor) Targets() []Target {
 	stop := func(name, fault string) Target {
 		t := watched(name, fault, 0, 5*minute)
 		t.Alert95 = 7*minute + 15*second
+		if m == ReadmeMonitors[0] && fault != refuse { // the proof of the end waits for two turns
+			t.Close = 10 * minute
+		}
 		return t
 	}
 	return withSetup(m.Name, m.Setup,

@@ -120,8 +120,12 @@ The minutes of downtime are [further down](#downtime).
 		all := t.Play(*seed, n)
 		mean, p95 := all.Times(sim.Alerted, t.Lasts)
 		early := slices.DeleteFunc(slices.Clone(all), func(t sim.Trial) bool { return !t.IsResolvedEarly })
-		fmt.Printf("| %s | %s (%s) | %.2f | %d | %s |\n",
-			t.Name, clock(mean), clock(p95), all.Mean(sim.Alerts), len(early), describeTarget(t))
+		woken := fmt.Sprintf("%s (%s)", clock(mean), clock(p95))
+		if t.Alerts[0] == 0 {
+			woken = ""
+		}
+		fmt.Printf("| %s | %s | %.2f | %d | %s |\n",
+			t.Name, woken, all.Mean(sim.Alerts), len(early), describeTarget(t))
 		checkTarget(t, all)
 	}
 }
