@@ -29,7 +29,7 @@ func TestARefusedLoginKeepsTheInterval(t *testing.T) {
 		}
 		w.provider.Set(mailsim.Hold) // the route stays in trouble
 		w.provider.RefuseAuth(false)
-		if n := sentIn(4 * a.timing.Interval); n < 11 {
+		if n := sentIn(4 * a.timing.Interval); n < 7 { // four are scheduled
 			t.Errorf("%d canaries in the first four minutes of held mail, want follow-up canaries", n)
 		}
 	})

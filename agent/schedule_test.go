@@ -19,22 +19,23 @@ func (w *world) sentIn(d time.Duration) int {
 	return len(w.canaries()) - before
 }
 
-// Canaries come quickly after a failure, ever more slowly while it lasts, and at the plain interval after
-// the recovery. The metrics count only the scheduled ones.
+// Canaries come quickly after a failure, and again to prove the recovery. While enough are under way, and once mail is
+// known to work, they come at the plain interval. The metrics count only the scheduled ones.
 func TestThePaceFollowsTheTrouble(t *testing.T) {
 	inWorld(t, nil, func(w *world) {
 		w.warmUp()
 		w.provider.Set(mailsim.Drop)
-		w.within(5*time.Minute, "a blockage", w.isDown)
 		early := w.sentIn(3 * time.Minute)
+		w.within(time.Minute, "a blockage", w.isDown)
 		time.Sleep(20 * time.Minute)
 		late := w.sentIn(3 * time.Minute)
 
 		w.provider.Release()
-		w.within(2*time.Minute, "the recovery", w.isUp)
-		time.Sleep(3 * time.Minute)
-		if after := w.sentIn(3 * time.Minute); early < 9 || late != 3 || after != 3 {
-			t.Errorf("in three minutes: %d canaries at first, %d after twenty minutes, %d after the recovery", early, late, after)
+		proving := w.sentIn(3 * time.Minute)
+		w.within(time.Minute, "the recovery", w.isUp)
+		if after := w.sentIn(3 * time.Minute); early < 5 || late != 3 || proving < 11 || after != 3 {
+			t.Errorf("in three minutes: %d canaries at first, %d after twenty minutes, %d at the recovery, %d after it",
+				early, late, proving, after)
 		}
 	})
 }
