@@ -17,7 +17,7 @@ import (
 	"mailquorum/tests/fake/mailsim"
 )
 
-var release = flag.String("release", "", "have TestSaveARelease save the hosts of this `VERSION`")
+var release = flag.String("release", "", "have the tests TestSaveARelease… save the hosts of this `VERSION`")
 
 // The saved day lies in January. The hosts are saved in February, when they have measured that day for good.
 var (
@@ -78,7 +78,7 @@ func TestSaveARelease(t *testing.T) {
 
 		stored := b.describeStoredPast()
 		b.wantAllKinds(stored)
-		b.saveRelease(map[string]string{"stored.txt": stored, "served.txt": served})
+		b.saveRelease(*release+".zip", map[string]string{"stored.txt": stored, "served.txt": served})
 	})
 }
 
@@ -191,13 +191,13 @@ func (b *bubble) wantAllKinds(stored string) {
 	}
 }
 
-// saveRelease writes the archive of a release: the directories of all hosts, and some further files.
-func (b *bubble) saveRelease(files map[string]string) {
+// saveRelease writes an archive below testdata/releases: the directories of all hosts, and some further files.
+func (b *bubble) saveRelease(archiveName string, files map[string]string) {
 	for name, text := range files {
 		b.must(os.WriteFile(filepath.Join(b.opt.Dir, name), []byte(text), 0o600))
 	}
 
-	out, err := os.Create(filepath.Join("testdata", "releases", *release+".zip"))
+	out, err := os.Create(filepath.Join("testdata", "releases", archiveName))
 	b.must(err)
 	archive := zip.NewWriter(out)
 	b.must(archive.AddFS(os.DirFS(b.opt.Dir)))
@@ -218,6 +218,8 @@ func (b *bubble) loadRelease(path string) {
 		return os.Chmod(path, 0o700) // the daemon refuses secrets that others can read
 	}))
 	for _, region := range allRegions {
-		b.Hosts[region] = b.NewHost(region)
+		if _, err := fs.Stat(archive, region); err == nil {
+			b.Hosts[region] = b.NewHost(region)
+		}
 	}
 }

@@ -22,7 +22,9 @@ import (
 	"mailquorum/coordinator/records/store"
 	"mailquorum/coordinator/records/terms"
 	"mailquorum/internal/api"
+	"mailquorum/internal/secret"
 	"mailquorum/probes"
+	"mailquorum/setup"
 )
 
 // Three hosts are upgraded while an alert is open. This version must read their databases as the release that wrote them
@@ -39,6 +41,7 @@ func TestEachReleaseCarriesOver(t *testing.T) {
 				b.loadRelease(path)
 				b.wantAsSaved("stored.txt", b.describeStoredPast())
 
+				findUndecodable := b.watchDecoding()
 				b.startAll()
 				time.Sleep(5 * time.Minute)
 				for _, region := range allRegions {
@@ -46,6 +49,11 @@ func TestEachReleaseCarriesOver(t *testing.T) {
 					b.wantSlowSpellNotDown(region)
 				}
 				b.wantNoAlert()
+
+				b.stopAll()
+				for _, problem := range findUndecodable() {
+					b.Error(problem)
+				}
 			})
 		})
 	}
@@ -117,14 +125,16 @@ func (b *bubble) describeStoredPast() string {
 	for _, region := range allRegions {
 		say := func(table, line string) { fmt.Fprintln(&text, region, table, line) }
 		h := b.Hosts[region]
+		if h == nil {
+			continue
+		}
 
 		j, err := journal.Open(h.StatePath("agent.db"))
 		b.must(err)
 		b.must(j.All(time.Time{}, savedAt, func(c probes.Canary) { say("journal", describeMessage(c)) }))
 		b.must(j.Close())
 
-		past, err := history.Open(h.StatePath("history.db"), log)
-		b.must(err)
+		past := b.openSavedHistory(h)
 		b.listHistory(past, say)
 		b.must(past.Close())
 
@@ -134,6 +144,23 @@ func (b *bubble) describeStoredPast() string {
 		b.must(st.Close())
 	}
 	return text.String()
+}
+
+// openSavedHistory opens the history of a stopped host. It is in PostgreSQL if the host has an address for that.
+func (b *bubble) openSavedHistory(h *Host) *history.History {
+	address, err := os.ReadFile(h.ConfigPath(setup.HostSecretsDir, "history"))
+	if err != nil {
+		past, err := history.Open(h.StatePath("history.db"), slog.New(slog.DiscardHandler))
+		b.must(err)
+		return past
+	}
+
+	past, err := history.Connect(b.Context(), secret.New(strings.TrimSpace(string(address))), history.Monitor{
+		Name:     singleName,
+		Fallback: func(owner string) (*history.History, error) { return nil, fmt.Errorf("it belongs to %s", owner) },
+	})
+	b.must(err)
+	return past
 }
 
 func (b *bubble) listHistory(past *history.History, say func(table, line string)) {
