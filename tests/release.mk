@@ -8,7 +8,7 @@ RELEASE_CHECKS = demo cluster race-all exim postgres prometheus oauth partitions
 
 # These tests on real servers belong to the suites below, and `make integration` leaves them out.
 EXIM = TestOutcomesExim
-POSTGRES = TestHistoryInPostgres|TestDatabaseAway|TestMovingToPostgresKeepsTheFigures|TestTwoMonitorsInOneDatabase
+POSTGRES = TestHistoryInPostgres|TestBehindPgBouncer|TestEachDumpCarriesOver|TestDatabaseAway|TestMovingToPostgresKeepsTheFigures|TestTwoMonitorsInOneDatabase
 PROMETHEUS = TestPromtool|TestDashboardsAndAlerts|TestPushToVictoriaMetrics|TestRealAlertmanager
 OAUTH = TestRealOAuth
 PARTITIONS = TestPartitions|TestBehindAProxy
@@ -39,8 +39,8 @@ exim: integration-install ## test each outcome of a test message on Exim and Cou
 	PROVIDER_SERVERS=exim-courier $(LAB)/provider.sh install
 	$(REAL) -run '^($(EXIM))$$'
 
-postgres: integration-install ## keep the history in PostgreSQL, and kill that during an outage
-	$(LAB)/install.sh postgresql
+postgres: integration-install ## keep the history in PostgreSQL, also behind PgBouncer and from each release's dump, and kill that during an outage
+	$(LAB)/install.sh postgresql pgbouncer
 	$(REAL) -run '^($(POSTGRES))$$'
 
 prometheus: integration-install ## check the dashboards and alert rules in Prometheus, push to VictoriaMetrics, and send alerts through Alertmanager

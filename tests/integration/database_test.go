@@ -95,6 +95,60 @@ func TestHistoryInPostgres(t *testing.T) {
 	}
 }
 
+// TestEachDumpCarriesOver restores the dump of each saved release, and starts this version on it.
+func TestEachDumpCarriesOver(t *testing.T) {
+	t.Parallel()
+	tests := filepath.Join(t.TempDir(), "cluster.test")
+	mustRun(t, exec.Command("go", "test", "-c", "-o", tests, "mailquorum/tests/cluster"))
+	l := startLab(t, "tenant")
+	startDatabase(l)
+
+	const name = "TestEachSingleHostCarriesOver/postgres/"
+	cmd := l.command(center, tests, "-test.v", "-test.run", name)
+	cmd.Dir = "../cluster"
+	cmd.Env = append(cmd.Env, "MAILQUORUM_TEST_POSTGRES="+databaseAddress)
+	if out := mustRun(t, cmd); !strings.Contains(out, "--- PASS: "+name) {
+		t.Fatalf("no dump was restored\n%s", out)
+	}
+}
+
+// poolerFile has PgBouncer's defaults, with a database for each mode of pooling. In that of transactions, the clients
+// must take turns at two sessions.
+const poolerFile = `[databases]
+session = host=192.0.2.90 dbname=by_session pool_mode=session
+transaction = host=192.0.2.90 dbname=by_transaction pool_mode=transaction pool_size=2
+[pgbouncer]
+listen_addr = 192.0.2.90
+unix_socket_dir =
+auth_type = scram-sha-256
+auth_file = %s
+`
+
+// TestBehindPgBouncer runs the history's tests for a pooler behind a real one.
+func TestBehindPgBouncer(t *testing.T) {
+	t.Parallel()
+	tests := filepath.Join(t.TempDir(), "history.test")
+	mustRun(t, exec.Command("go", "test", "-c", "-o", tests, "mailquorum/coordinator/records/history"))
+	l := startLab(t, "tenant")
+	startDatabase(l)
+
+	dir := room(t)
+	users, file := filepath.Join(dir, "users"), filepath.Join(dir, "pgbouncer.ini")
+	putFile(t, users, `"mailquorum" "`+databasePassword+`"`+"\n")
+	putFile(t, file, fmt.Sprintf(poolerFile, users))
+	l.startServer("192.0.2.90:6432",
+		"setpriv", "--reuid=postgres", "--regid=postgres", "--clear-groups", "--pdeathsig=KILL", "/usr/sbin/pgbouncer", file)
+
+	for _, mode := range []string{"session", "transaction"} {
+		mustRun(t, l.command(center, "psql", "-c", "CREATE DATABASE by_"+mode, databaseAddress))
+		cmd := l.command(center, tests, "-test.v", "-test.run", "^TestBehindAPooler")
+		cmd.Env = append(cmd.Env, "MAILQUORUM_TEST_POOLER="+strings.Replace(databaseAddress, "/postgres?", ":6432/"+mode+"?", 1))
+		if out := mustRun(t, cmd); strings.Count(out, "--- PASS") < 2 {
+			t.Errorf("the tests were not played in the mode %s\n%s", mode, out)
+		}
+	}
+}
+
 // TestDatabaseAway: the database that the coordinators share dies, and then the provider fails. The outage
 // is alerted and resolved as usual. When the database is back, the history catches up with the journals.
 func TestDatabaseAway(t *testing.T) {

@@ -37,6 +37,10 @@ const (
 	rowsPerInsert = 64
 )
 
+// limitIdling begins each transaction. PgBouncer refuses the setting as a parameter of the connection, and a setting of
+// the session would reach its other clients.
+var limitIdling = fmt.Sprint("SET LOCAL idle_in_transaction_session_timeout = ", idleTimeout.Milliseconds())
+
 // schemaLock is the key of the advisory lock under which the tables are migrated.
 const schemaLock = 0x6d71626f6f6b73 // "mqbooks"
 
@@ -61,7 +65,10 @@ func connect(ctx context.Context, address secret.Secret, monitor Monitor, steps 
 	c.DialFunc = func(dialing context.Context, network, address string) (net.Conn, error) {
 		return dial(ctx, dialing, network, address)
 	}
-	c.RuntimeParams["idle_in_transaction_session_timeout"] = fmt.Sprint(idleTimeout.Milliseconds())
+	// A pooler may give each transaction another session, which lacks the statements that were prepared by name.
+	if c.DefaultQueryExecMode == pgx.QueryExecModeCacheStatement {
+		c.DefaultQueryExecMode = pgx.QueryExecModeCacheDescribe
+	}
 	if c.RuntimeParams["application_name"] == "" {
 		c.RuntimeParams["application_name"] = "mailquorum"
 	}
@@ -157,6 +164,9 @@ func (d *database) Write(fn func(*sql.Tx) error) error {
 	}
 	defer func() { _ = tx.Rollback() }() // after Commit it does nothing
 
+	if _, err := tx.Exec(limitIdling); err != nil {
+		return err
+	}
 	if err := fn(tx); err != nil {
 		return err
 	}
@@ -168,6 +178,9 @@ func (d *database) Write(fn func(*sql.Tx) error) error {
 // version.
 func migrate(ctx context.Context, conn *pgx.Conn, monitor string, steps sqlite.Schema) error {
 	return pgx.BeginFunc(ctx, conn, func(tx pgx.Tx) error {
+		if _, err := tx.Exec(ctx, limitIdling); err != nil {
+			return err
+		}
 		if _, err := tx.Exec(ctx, `SELECT pg_advisory_xact_lock($1)`, int64(schemaLock)); err != nil {
 			return err
 		}
