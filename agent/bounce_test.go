@@ -6,12 +6,16 @@ import (
 	"testing"
 	"time"
 
+	"mailquorum/agent/observer"
+	"mailquorum/agent/region"
+	"mailquorum/internal/roster"
 	"mailquorum/probes"
 	"mailquorum/probes/message"
+	"mailquorum/probes/reader"
 	"mailquorum/tests/fake/mailsim"
 )
 
-// A bounce is evidence, not clutter. A mail that arrives after its bounce is late.
+// A bounce is evidence, not clutter. A mail that still arrives after its deadline is late.
 func TestABounceIsCountedJournalledAndCleanedUp(t *testing.T) {
 	inWorld(t, nil, func(w *world) {
 		w.has(2*time.Minute, probes.Delivered)
@@ -26,6 +30,7 @@ func TestABounceIsCountedJournalledAndCleanedUp(t *testing.T) {
 
 		// The mail arrives after all, when only the journal remembers it.
 		w.stop()
+		time.Sleep(w.agent.timing.Deadline)
 		w.start()
 		r := w.agent.routes[0]
 		if err := w.provider.Put("canary", mailsim.Inbox, r.composeMessage(c).Bytes()); err != nil {
@@ -84,6 +89,68 @@ func terse(to, failed string) []byte {
 	return []byte("From: MAILER-DAEMON@provider.test\r\nTo: <" + to + ">\r\nSubject: Undelivered\r\nMessage-ID: <1@provider.test>\r\n" +
 		"MIME-Version: 1.0\r\nContent-Type: multipart/report; report-type=delivery-status; boundary=b\r\n\r\n--b\r\nContent-Type: message/delivery-status\r\n\r\n" +
 		"Reporting-MTA: dns; x\r\n\r\nFinal-Recipient: rfc822; " + failed + "\r\nAction: failed\r\nStatus: 5.1.1\r\n--b--\r\n")
+}
+
+// A rule copies each test message to a colleague who has left, and that copy bounces before ours arrives. If ours never
+// arrives, the other address was only the mailbox behind an alias.
+func TestABounceThatNamesAnotherRecipient(t *testing.T) {
+	for name, c := range map[string]struct {
+		mode        mailsim.Mode
+		named       string
+		first, last probes.Outcome // just after the bounce, and at the end
+	}{
+		"somebody else's copy":        {mailsim.LateDelivery(5 * time.Second), "left@provider.test", probes.InFlight, probes.Delivered},
+		"a copy under our own name":   {mailsim.LateDelivery(5 * time.Second), "canary@provider.test", probes.Bounced, probes.Delivered},
+		"the mailbox behind an alias": {mailsim.Drop, "real@provider.test", probes.InFlight, probes.Bounced},
+		"our own message":             {mailsim.Drop, "Canary+detail@provider.test", probes.Bounced, probes.Bounced},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inWorld(t, nil, func(w *world) {
+				w.has(2*time.Minute, probes.Delivered)
+				w.provider.Set(c.mode)
+				sent := w.has(2*time.Minute, probes.InFlight)
+				bounce := terse("canary+"+w.agent.tagKey.ReturnTag(sent.ID)+"@provider.test", c.named)
+				if err := w.provider.Put("canary", mailsim.Inbox, bounce); err != nil {
+					t.Fatal(err)
+				}
+
+				time.Sleep(2 * time.Second)
+				if got, _, err := w.journal.FindCanary(sent.ID); err != nil || got.Outcome != c.first {
+					t.Errorf("after the bounce it is %v (%v), want %v", got.Outcome, err, c.first)
+				}
+
+				time.Sleep(90 * time.Second)
+				got, _, err := w.journal.FindCanary(sent.ID)
+				hasFailed := c.last == probes.Bounced
+				if err != nil || got.Outcome != c.last || got.HasFailed != hasFailed || (got.Error != "") != hasFailed {
+					t.Errorf("at the end it is %+v (%v), want %v", got, err, c.last)
+				}
+
+				time.Sleep(w.agent.timing.Deadline)
+				if n := w.countOutcomes(outcomeRefused); (n > 0) != hasFailed {
+					t.Errorf("the metric counts %v refused messages, want some: %t", n, hasFailed)
+				}
+			})
+		})
+	}
+}
+
+func TestOnlyItsOwnBounceEndsTheTestOfAnAddress(t *testing.T) {
+	asRelay := func(cfg *Config) {
+		cfg.Node.Roster.Services[0].Routes = []roster.Route{{Name: "here-mail", MaySuppress: true}}
+	}
+	inWorld(t, asRelay, func(w *world) {
+		for named, staysOpen := range map[string]bool{"left@provider.test": true, "canary+fresh@provider.test": false} {
+			id := probes.NewID()
+			test := observer.Extra{Kind: observer.FreshAddress, Route: w.agent.routes[0].id}
+			w.agent.state.use(func(g *region.Region) { g.BeginExtra(time.Now(), id, test) })
+
+			w.agent.recordExtra(id, reader.Sighting{DSN: &message.DSN{Action: "failed", Recipient: named}})
+			if _, isOpen := w.agent.state.findExtra(id); isOpen != staysOpen {
+				t.Errorf("after a bounce that names %s, the test is open: %t, want %t", named, isOpen, staysOpen)
+			}
+		}
+	})
 }
 
 // The agent matches a bounce to its canary by the returned mail, the envelope id, the return path or

@@ -97,6 +97,9 @@ func (s *state) recordResults(changes region.Changes) {
 		r.latest.record(c.Canary)
 
 		switch {
+		case c.Outcome == probes.Delivered && s.uncounted[c.ID] != nil && region.HasBounced(s.uncounted[c.ID].Canary):
+			delete(s.uncounted, c.ID) // that was another copy
+			r.countFirstOutcome(c.Canary)
 		case c.Confirm, c.IsRevised:
 		case c.Outcome.HasArrived():
 			r.countFirstOutcome(c.Canary)

@@ -237,10 +237,12 @@ func withRoutesOf(cfg Config) *roster.Roster {
 	r.Services = slices.Clone(r.Services)
 	for i := range r.Services {
 		s := &r.Services[i]
+		maySuppress := len(s.Routes) > 0 && s.Routes[0].MaySuppress
 		s.Routes = nil
 		for _, route := range cfg.Routes {
 			if route.Service == s.Name {
 				s.Routes = append(s.Routes, wiretest.Route(route.Name))
+				s.Routes[len(s.Routes)-1].MaySuppress = maySuppress
 			}
 		}
 		s.Interval = time.Minute / time.Duration(max(1, len(s.Routes))*len(r.Regions))

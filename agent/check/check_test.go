@@ -167,6 +167,21 @@ func TestASilentPortIsExplainedWhileTheCheckWaits(t *testing.T) {
 	}
 }
 
+// A bounce that names another recipient counts only if the test message stays away.
+func TestABounceThatNamesAnotherRecipient(t *testing.T) {
+	for mode, want := range map[mailsim.Mode]probes.Outcome{
+		mailsim.BounceOfCopy:  probes.Delivered,
+		mailsim.BounceOfAlias: probes.Bounced,
+	} {
+		results, table := checked(t, nil, func(p *mailsim.Provider) { p.Set(mode) })
+		for _, r := range results {
+			if r.Outcome != want {
+				t.Errorf("with %v the outcome is %v, want %v:\n%s", mode, r.Outcome, want, table)
+			}
+		}
+	}
+}
+
 // The check reports a bounce and its origin at once.
 func TestABounceIsTold(t *testing.T) {
 	results, table := checked(t, func(r *agent.Route, _ *reader.Config) { r.To = "gone@provider.test" })

@@ -187,6 +187,8 @@ func (c *run) dispatchSighting(s reader.Sighting) (own bool) {
 		switch fl := stored.(*inFlight); {
 		case s.LacksAttachment():
 			fl.isIncomplete.Store(true)
+		case s.DSN != nil && s.DSN.NamesOtherThan(fl.recipient):
+			fl.otherBounce.Store(&s)
 		case !s.Sent:
 			fl.wasSeen.Store(true)
 			select {

@@ -31,6 +31,9 @@ type inFlight struct {
 	sent      time.Time
 	recipient string
 	bounce    atomic.Pointer[message.UnverifiedBounce] // the newest that names the recipient
+
+	// otherBounce has the canary's tag, but names another recipient. It counts only if the canary stays away.
+	otherBounce atomic.Pointer[reader.Sighting]
 }
 
 // checkRoute reads the route's mailbox first, so that a wrong password fails before any mail is sent.
@@ -128,13 +131,7 @@ func (c *run) waitForCanary(
 	select {
 	case s := <-fl.seen:
 		if s.DSN != nil {
-			e := bounceError(s.DSN)
-			if r.Variant.IsContent && probes.IsUnknownRecipient(e.Reply) {
-				e.Hint = "if the server lacks plus addresses, give the test mailbox an alias, " +
-					"and set it as the domain's `content: {recipient: ADDRESS}`. Otherwise check that " + message.To + " exists"
-			}
-			res.fail(e)
-			c.reportStep(Step{r.Name, probes.StageTransit, s.At.Sub(message.Canary.Sent), e})
+			c.recordBounce(res, r, message, s)
 			return
 		}
 		c.recordArrival(res, r, message, sub.Accepted, s)
@@ -147,6 +144,10 @@ func (c *run) waitForCanary(
 		}
 		if fl.isIncomplete.Load() {
 			c.recordMissingAttachment(res, r)
+			return
+		}
+		if s := fl.otherBounce.Load(); s != nil { // the address is an alias
+			c.recordBounce(res, r, message, *s)
 			return
 		}
 		if res.Outcome == probes.Ambiguous { // only accepted mail can be lost
@@ -168,6 +169,17 @@ func (c *run) waitForCanary(
 	case <-ctx.Done():
 		res.fail(&probes.Error{Stage: probes.StageTransit, Outcome: probes.Unknown, Err: context.Cause(ctx)})
 	}
+}
+
+// recordBounce completes the result of a canary that has bounced.
+func (c *run) recordBounce(res *Result, r agent.Route, message message.Message, s reader.Sighting) {
+	e := bounceError(s.DSN)
+	if r.Variant.IsContent && probes.IsUnknownRecipient(e.Reply) {
+		e.Hint = "if the server lacks plus addresses, give the test mailbox an alias, " +
+			"and set it as the domain's `content: {recipient: ADDRESS}`. Otherwise check that " + message.To + " exists"
+	}
+	res.fail(e)
+	c.reportStep(Step{r.Name, probes.StageTransit, s.At.Sub(message.Canary.Sent), e})
 }
 
 // recordMissingAttachment completes the result of a content canary of which only the text has arrived.

@@ -44,9 +44,12 @@ func (g *Region) RecordSighting(now time.Time, c probes.Canary, mail reader.Sigh
 	}
 
 	var effect change
-	if mail.DSN == nil {
+	switch {
+	case mail.DSN == nil:
 		effect = g.tracker.recordSighting(fl, mail)
-	} else {
+	case mail.DSN.NamesOtherThan(fl.To) && g.isStillDue(now, fl):
+		fl.otherBounce = mail.DSN // see RecordAbsence
+	default:
 		effect = g.tracker.recordBounce(fl, mail, r.bounceOutcome(mail.DSN))
 	}
 	if effect != noChange && len(altered) > 0 {
@@ -61,6 +64,13 @@ func (g *Region) RecordSighting(now time.Time, c probes.Canary, mail reader.Sigh
 		g.finish(now, fl)
 	}
 	return effect == newCopy
+}
+
+// isStillDue reports whether a canary is under way, and has not been absent for longer than its route allows.
+func (g *Region) isStillDue(now time.Time, fl *flight) bool {
+	c := g.observer.WithJudgement(fl.Canary)
+	isOverdue := c.HasFailed || c.SetAside != "" || now.Sub(c.AttemptStart()) >= g.tracker.deadlineOf(c)
+	return c.Outcome.Open() && !isOverdue
 }
 
 // ForgetBacklog stops tracking those of some canaries that were late or have failed. Call it after each batch of
@@ -100,6 +110,13 @@ func (g *Region) RecordAbsence(now time.Time, mailbox int, asOf, unread time.Tim
 	g.changes.IsUrgent = true
 	for _, r := range g.mailboxes[mailbox].routes {
 		g.observer.RecordScan(now, r.ID, asOf, unread)
+	}
+
+	// A bounce that names another recipient was about an overdue canary after all, whose address is an alias.
+	for _, fl := range g.tracker.listOtherBounces(mailbox) {
+		if !g.isStillDue(asOf, fl) && !fl.AttemptStart().Before(unread) {
+			g.RecordSighting(now, fl.Canary, reader.Sighting{At: now, DSN: fl.otherBounce}, nil)
+		}
 	}
 	for _, fl := range g.tracker.resolveOverdue(now, asOf, unread, mailbox) {
 		g.finish(now, fl)

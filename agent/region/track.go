@@ -9,6 +9,7 @@ import (
 
 	"mailquorum/internal/instant"
 	"mailquorum/probes"
+	"mailquorum/probes/message"
 	"mailquorum/probes/reader"
 )
 
@@ -33,6 +34,12 @@ const (
 // attachmentMissing is the error of a lost canary of which the rest has arrived.
 const attachmentMissing = "it has arrived without its attachment"
 
+// bouncedBy begins the error of a canary that has bounced.
+const bouncedBy = "bounced by "
+
+// HasBounced reports whether a bounce of the canary is recorded, whichever outcome its words have given.
+func HasBounced(c probes.Canary) bool { return strings.HasPrefix(c.Error, bouncedBy) }
+
 // tracker decides the outcomes of canaries from three kinds of events: a sighting, a scan, and a
 // mailbox reset. A canary counts as missing only after a scan that began after its deadline.
 type tracker struct {
@@ -55,6 +62,9 @@ type flight struct {
 
 	incomplete time.Time // when it was first seen without its attachment; zero: never
 	isRevised  bool      // its outcome is not its first
+
+	// otherBounce names another recipient than the canary's. It counts only if the canary stays away. It may be nil.
+	otherBounce *message.DSN
 }
 
 type location struct {
@@ -217,8 +227,13 @@ func (t *tracker) recordSighting(fl *flight, s reader.Sighting) change {
 	}
 
 	wasMissed := fl.Outcome == probes.Lost && !s.IsMisfiled
+	isLate := wasMissed || fl.Latency > t.deadlineOf(fl.Canary)
+	if !isLate && HasBounced(fl.Canary) { // that was another copy
+		fl.Reply, fl.Reporter, fl.Remote, fl.Error = probes.Reply{}, "", "", ""
+	}
+
 	switch {
-	case wasMissed || fl.Outcome == probes.Bounced || fl.Latency > t.deadlineOf(fl.Canary):
+	case isLate:
 		t.setOutcome(fl, s.At, probes.Late, probes.StageTransit)
 	case s.Junk:
 		t.setOutcome(fl, s.At, probes.Junked, probes.StageNone)
@@ -282,9 +297,21 @@ func (t *tracker) recordBounce(fl *flight, s reader.Sighting, o probes.Outcome) 
 	fl.Reporter = s.DSN.Reporter
 	fl.Remote = s.DSN.Remote
 	refuser, _ := probes.RefusingHost(fl.Reporter, fl.Remote)
-	fl.Error = strings.TrimSpace("bounced by " + cmp.Or(refuser, "a mail system") + " " + s.DSN.Status)
+	fl.Error = strings.TrimSpace(bouncedBy + cmp.Or(refuser, "a mail system") + " " + s.DSN.Status)
 	t.setOutcome(fl, s.At, o, probes.StageTransit)
 	return newOutcome
+}
+
+// listOtherBounces returns a mailbox's open canaries that have an otherBounce.
+func (t *tracker) listOtherBounces(mailbox int) (flights []*flight) {
+	for _, o := range t.byMailbox[mailbox] {
+		for _, fl := range o.flights {
+			if fl.otherBounce != nil {
+				flights = append(flights, fl)
+			}
+		}
+	}
+	return flights
 }
 
 // resolveOverdue records a successful scan. It resolves and returns the canaries that were past

@@ -289,12 +289,24 @@ func TestABounceResolvesAnOpenCanary(t *testing.T) {
 			t.Errorf("%v became %v", o, fl.Outcome)
 		}
 	}
-	// A mail that arrives after its bounce is late, and retracts the bounce.
-	f := newTracker(5*time.Minute, time.Hour)
-	fl := f.add(probes.Canary{ID: probes.ID{2}, Sent: now.Add(-time.Minute), Outcome: probes.InFlight}, box)
-	f.recordBounce(fl, report, probes.Bounced)
-	if what := f.recordSighting(fl, reader.Sighting{At: now.Add(time.Second), Folder: "INBOX", UID: 1}); what != newOutcome || fl.Outcome != probes.Late {
-		t.Errorf("%v, %v", what, fl.Outcome)
+}
+
+func TestAnArrivalAfterABounceIsJudgedByItsTime(t *testing.T) {
+	now := time.Date(2024, 1, 16, 10, 0, 0, 0, time.UTC)
+	report := reader.Sighting{At: now, DSN: &message.DSN{Action: "failed", Reporter: "mx.test", Reply: probes.Reply{Code: 550}}}
+	for _, bounced := range []probes.Outcome{probes.Bounced, probes.Policy} {
+		for after, want := range map[time.Duration]probes.Outcome{time.Second: probes.Delivered, 6 * time.Minute: probes.Late} {
+			f := newTracker(5*time.Minute, time.Hour)
+			fl := f.add(probes.Canary{ID: probes.ID{2}, Sent: now, Outcome: probes.InFlight}, box)
+			f.recordBounce(fl, report, bounced)
+
+			at := now.Add(after)
+			what := f.recordSighting(fl, reader.Sighting{At: at, Internal: at, Folder: "INBOX", UID: 1})
+			keepsBounce := fl.Reply.Code != 0 || fl.Error != "" || fl.Reporter != ""
+			if what != newOutcome || fl.Outcome != want || keepsBounce != (want == probes.Late) {
+				t.Errorf("%v, and an arrival after %v: %+v, want %v", bounced, after, fl.Canary, want)
+			}
+		}
 	}
 }
 

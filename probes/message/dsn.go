@@ -31,6 +31,17 @@ type DSN struct {
 // Failed reports whether the mail bounced for good.
 func (d DSN) Failed() bool { return d.Action == "failed" }
 
+// NamesOtherThan reports whether it names a recipient, and that is neither this address nor a plus address of the same
+// user. It is then about a copy for somebody else, as a forwarding or journal rule makes, or the address is an alias.
+func (d DSN) NamesOtherThan(address string) bool {
+	user := func(address string) string {
+		local, domain, _ := strings.Cut(strings.Trim(address, "<> "), "@")
+		local, _, _ = strings.Cut(local, "+")
+		return local + "@" + domain
+	}
+	return d.Recipient != "" && address != "" && !strings.EqualFold(user(d.Recipient), user(address))
+}
+
 // looksLikeDSN reports whether a mail with this header may be a DSN.
 func (h Header) looksLikeDSN() bool {
 	if typ, params := h.contentType(); typ == "multipart/report" {

@@ -23,6 +23,8 @@ var (
 	Dup            = Mode{name: "dup"}             // deliver two copies
 	Junk           = Mode{name: "junk"}            // deliver to the junk folder
 	Bounce         = Mode{name: "bounce"}          // accept, then bounce (RFC 3464)
+	BounceOfCopy   = Mode{name: "bounce-of-copy"}  // bounce a copy for a colleague, then deliver
+	BounceOfAlias  = Mode{name: "bounce-of-alias"} // bounce, and name the mailbox behind the address
 	BounceTerse    = Mode{name: "bounce-terse"}    // bounce without the original header
 	Reject         = Mode{name: "reject"}          // 550 5.7.1 at RCPT
 	Defer          = Mode{name: "defer"}           // 451 4.7.1 at RCPT
