@@ -22,7 +22,7 @@ func (o *outage) closeBlocker() (blocker string, until time.Time) {
 		case !o.isWatched(x.Service):
 		case v.IsBlind(), v.LacksSecondNetwork():
 			return wording.NextTestMessage(o.flowOf(x.Service).Direction), until
-		case v.Proof.Lacking > 0 && !o.now.Before(until):
+		case v.Proof.Lacks(o.now) && !o.now.Before(until):
 			return "more test messages for " + o.flowsOf([]string{v.Service}).String(), until
 		}
 	}
@@ -64,7 +64,7 @@ const proofPatience = 2 * time.Minute
 func (o *outage) lacksProof() (lacks, hasSetback bool) {
 	for _, x := range o.Members {
 		if p := o.verdict(x.Service).Proof; o.isWatched(x.Service) {
-			lacks, hasSetback = lacks || p.Lacking > 0, hasSetback || p.HasSetback
+			lacks, hasSetback = lacks || p.Lacks(o.now), hasSetback || p.HasSetback
 		}
 	}
 	return lacks, hasSetback

@@ -27,7 +27,8 @@ package incident
 //	in route     x the route of post fails, o it fails at post's own servers, j it lands in junk, 2 both routes do,
 //	             J it lands in junk in the whole group
 //	in share     s its failing shares are slight, m also over a thirty-second, l also large; this line comes last
-//	in proof     l too few new canaries have arrived to prove that it works, x the same since one has failed
+//	in proof     l too few new canaries have arrived to prove that it works, x the same since one has failed,
+//	             q the same, and they are waited for during 25 minutes
 //	in unconfirmed  l, f as on the service's line, but only the regions a and b of one network find that share
 //	in content   x content canaries fail, X and i as above, d one has failed, r the sender refuses them, f some fail
 //	in box1      x that mailbox gets no mail, f it loses a part; box2 and box3 are the same
@@ -88,7 +89,7 @@ var detailMarks = map[string]string{
 	"suspects":    ".gmbd",
 	"route":       ".-xoj2J",
 	"share":       ".sml",
-	"proof":       ".lx",
+	"proof":       ".lxq",
 	"unconfirmed": ".lf",
 	"content":     ".-xXidrf",
 	"box1":        ".-xf",

@@ -308,6 +308,9 @@ func (f *flow) addDetail(v *verdict.Verdict, detail string, s span) {
 		}
 	case detail == "proof":
 		v.Proof = verdict.Proof{Lacking: 1, HasSetback: s.mark == 'x'}
+		if s.mark == 'q' {
+			v.Proof.Until = s.from.Add(25 * time.Minute)
+		}
 	case detail == "own":
 		f.addOwn(&v.Own, s)
 	case detail == "content":

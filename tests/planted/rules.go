@@ -63,7 +63,7 @@ var rules = []rule{
 	{"a single host tests as soon as its network is back", "alone-and-offline",
 		"agent/pace/turns.go", "st.missed = l", "st.missed = nil"},
 	{"a backlog is no recovery", "only-the-backlog-arrives",
-		"coordinator/incident/closing.go", "v.Proof.Lacking > 0 && !o.now", "false && !o.now"},
+		"coordinator/incident/closing.go", "v.Proof.Lacks(o.now) && !o.now", "false && !o.now"},
 	{"an earlier backlog ends no blockage", "stop-beside-a-backlog",
 		"internal/decision/verdict/run.go", "r.arrivals = s.dropStragglers(r.arrivals)", ""},
 	{"the hold grows with each relapse", "mimecast-2019",

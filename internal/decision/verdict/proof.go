@@ -21,20 +21,26 @@ const (
 	proofOfSetback = 24
 )
 
-// Where no follow-ups are left and turns are rare, two arrivals are enough once nothing has failed for quietProof since
-// the end of the trouble, or for quietEnd since a later failure.
-const quietProof = 30 * time.Minute
+// If no follow-ups are left, scheduled canaries must do. Those that arrive within quietProof of the end are then enough,
+// or within quietEnd of a later failure, but it takes at least one.
+const quietProof = 25 * time.Minute
 
 // Proof is the evidence that mail works again. The zero value lacks nothing.
 type Proof struct {
-	Lacking    int  // how many more new canaries must arrive in time
-	HasSetback bool // they are lacking because a canary has failed since the last stop or loss
+	Lacking    int       // how many more new canaries must arrive in time
+	Until      time.Time // they are waited for until then; zero until the first has arrived
+	HasSetback bool      // they are lacking because a canary has failed since the last stop or loss
+}
+
+// Lacks reports whether the proof is incomplete, and is still waited for.
+func (p Proof) Lacks(now time.Time) bool {
+	return p.Lacking > 0 && (p.Until.IsZero() || now.Before(p.Until))
 }
 
 // proof is the state of one scope's Proof.
 type proof struct {
-	Lacking int
-	ending  // the stop or loss of whose end the proof is still lacking, or zero
+	Proof
+	ending // the stop or loss of whose end the proof is still lacking, or zero
 
 	setbacks  int  // how many canaries have failed since then
 	underWay  int  // how many have no result yet
@@ -42,8 +48,7 @@ type proof struct {
 
 	setback time.Time // when the newest of those that failed was refused or became late
 
-	quietFrom time.Time // from when on two arrivals are enough
-	arrivals  int       // since the last failure, however late
+	quietFrom time.Time // becomes Until with the first arrival
 }
 
 // ending is the end of a stop or a partial loss.
@@ -115,13 +120,16 @@ func (s *scope) findProof() (p proof) {
 	rounds := s.newRounds()
 	passEnding := func() {
 		e := endings[0]
-		p = proof{Lacking: max(p.Lacking, e.needed), ending: e, quietFrom: e.at.Add(s.timing.Scale(quietProof))}
+		p = proof{Proof: Proof{Lacking: max(p.Lacking, e.needed)}, ending: e, quietFrom: e.at.Add(s.timing.Scale(quietProof))}
 		endings = endings[1:]
 	}
 
 	for _, c := range s.samples {
 		for len(endings) > 0 && endings[0].since.Before(c.at) {
 			passEnding()
+		}
+		if p.Lacking > 0 && !p.Lacks(c.at) {
+			p = proof{}
 		}
 
 		isExplained := c.isMissing() && c.isExplained && !c.at.Before(p.at)
@@ -158,22 +166,21 @@ func (s *scope) addFailure(p *proof, c *sample) {
 		p.setback = c.at.Add(max(c.Overdue, s.slowOf(c)))
 	}
 	p.isOverdue = p.isOverdue || !isKnown
-	p.quietFrom, p.arrivals = c.at.Add(s.timing.Scale(quietEnd)), 0
+	p.HasSetback, p.Until, p.quietFrom = true, time.Time{}, c.at.Add(s.timing.Scale(quietEnd))
 }
 
 func (s *scope) addArrival(p *proof, c *sample) {
-	p.arrivals++
 	if s.isProving(c) {
 		p.Lacking--
 	}
 
-	if p.Lacking > 0 && (p.arrivals < 2 || c.at.Before(p.quietFrom)) {
-		return
-	}
-	if c.at.Before(p.at) { // the regions whose mail flowed throughout prove nothing about the others
-		p.Lacking = 1
-	} else {
+	switch {
+	case c.at.Before(p.at): // the regions whose mail flowed throughout prove nothing about the others
+		p.Lacking = max(p.Lacking, 1)
+	case p.Lacking == 0:
 		*p = proof{}
+	default:
+		p.Until = p.quietFrom
 	}
 }
 
@@ -219,7 +226,10 @@ func (s *scope) selectProof(whole *scope) Proof {
 	if proving.isProvenBeside {
 		return Proof{}
 	}
-	return Proof{Lacking: proving.proof.Lacking, HasSetback: proving.proof.setbacks > 0 && s.proof.setbacks > 0}
+
+	p := proving.proof.Proof
+	p.HasSetback = p.HasSetback && s.proof.HasSetback
+	return p
 }
 
 // sharesProof reports whether the proof of a domain's group stands for its own, since the reserves could not pay for one
@@ -241,7 +251,7 @@ func askForProofs(directions []*scope, doubts *[]Doubt) {
 		}
 
 		isInternal := len(directions) == 3 && s.model.Path.Direction == roster.Internal
-		s.isProvenBeside = isInternal && b != nil && s.proof.at.Equal(b.ended) && s.proof.setbacks == 0 &&
+		s.isProvenBeside = isInternal && b != nil && s.proof.at.Equal(b.ended) && !s.proof.HasSetback &&
 			!slices.ContainsFunc(directions, lacksStop)
 		if !s.isProvenBeside {
 			s.followUp(doubts).askForProof()
@@ -268,7 +278,7 @@ func (f *followUps) askForProof() {
 	if p.hasLost { // that mail may only be held
 		unsent--
 	}
-	if turns := s.countSparedTurns(); turns > 0 && p.setbacks == 0 && unsent <= turns {
+	if turns := s.countSparedTurns(); turns > 0 && !p.HasSetback && unsent <= turns {
 		d.Since = p.at.Add(s.timing.Scale(maxTurnWait))
 	}
 	f.addSeries(d)

@@ -107,6 +107,7 @@ var questions = map[string]func(judgement) string{
 	"proof": func(j judgement) string {
 		return joinParts(fmt.Sprint(j.Proof.Lacking, " lacking"), sayIf(j.Proof.HasSetback, "after a setback"))
 	},
+	"patience": func(j judgement) string { return formatTime("until ", j.Proof.Until) },
 	"hour":     func(j judgement) string { return sayWhether(j.IsHourFull, "full") },
 	"usual-mx": func(j judgement) string { return sayWhether(j.MXUnchanged, "known to be usual") },
 	"changes": func(j judgement) string {

@@ -71,15 +71,21 @@ func (s *scope) wasPatchy(index int) bool {
 	return bad > 1
 }
 
-// refusalGap is the shortest time between the canaries that look for the end of a refusal.
-const refusalGap = time.Minute
+// The shortest times between the canaries that look for the end of a refusal.
+const (
+	refusalGap      = time.Minute
+	shortRefusalGap = 15 * time.Second // while it is too short to alert, since its length may add up with the next
+)
 
 // waitingGap returns the shortest time between the follow-ups of a blockage while all regions wait. Only a new canary
 // shows the end of a refusal, and mail whose bounces nobody reads may have been refused. Any other mail is waited for
 // until its deadline.
-func (s *scope) waitingGap(b *blockage) time.Duration {
+func (s *scope) waitingGap(b *blockage, isShort bool) time.Duration {
 	mayHaveBounced := func(route int) bool { return s.service().Routes[route].MaySuppress }
-	if b.common.kind != absent || slices.ContainsFunc(s.routes.Members(), mayHaveBounced) {
+	switch {
+	case b.common.kind != absent && isShort:
+		return s.timing.Scale(shortRefusalGap)
+	case b.common.kind != absent, slices.ContainsFunc(s.routes.Members(), mayHaveBounced):
 		return s.timing.Scale(refusalGap)
 	}
 	return s.timing.Deadline
