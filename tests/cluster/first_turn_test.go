@@ -19,9 +19,12 @@ func withWaitingDomain(t *testing.T, tale func(b *bubble, server *Server, waitin
 	inWorld(t, ownServersFile(4), func(b *bubble) {
 		servers := b.startOwnServers(5)
 		b.startCluster()
-		servers[0].Set(mailsim.Hold, mailsim.In)
-		time.Sleep(45 * time.Minute)
-		servers[0].Release(mailsim.In)
+		for range 3 { // a single stop would need too few follow-ups
+			servers[0].Set(mailsim.Hold, mailsim.In)
+			time.Sleep(25 * time.Minute)
+			servers[0].Release(mailsim.In)
+			time.Sleep(30 * time.Second)
+		}
 		time.Sleep(15 * time.Minute)
 		b.must(b.Laptop.WriteConfig(ownServersFile(5)))
 		b.apply()

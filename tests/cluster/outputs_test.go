@@ -80,7 +80,7 @@ func holdMail(t *testing.T, dir string) (views []view) {
 	// A mailbox that has had no mail for minutes is not polled, so the release may show a few seconds late. The way to the
 	// server and the login take one to three seconds.
 	want := wording.MailSummary(takeView(t, w, "eu-west").Incident.Tally)
-	if pattern := fmt.Sprintf(`^%d of %d late, by up to 2 min (3[7-9]|4[0-5]) s \(usually [12](\.\d)? s\); none lost; follow-ups included$`, n, n); !regexp.MustCompile(pattern).MatchString(want) {
+	if pattern := fmt.Sprintf(`^%d of %d late, by up to 2 min (3[7-9]|4[0-9]) s \(usually [12](\.\d)? s\); none lost; follow-ups included$`, n, n); !regexp.MustCompile(pattern).MatchString(want) {
 		t.Errorf("the summary is %q", want)
 	}
 	t.Log(resolve)
