@@ -57,6 +57,12 @@ func (o *outage) backlogEnd() (end time.Time) {
 	return end
 }
 
+// mayStillBeDown reports whether a service has alerted, and lacks both a finding and its proof. Other mail that is only
+// degraded must not lower the alert meanwhile.
+func (o *outage) mayStillBeDown(x *member) bool {
+	return x.Level == "" && x.IsUnproven && x.AlertNumber > 0 && o.isWatched(x.Service)
+}
+
 // proofPatience is how long the proof may take before the alert says that mail seems to work again.
 const proofPatience = 2 * time.Minute
 
