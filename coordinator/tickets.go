@@ -29,6 +29,7 @@ func (c *Coordinator) watchHealth(ctx context.Context) {
 			Receipts:  nf.pipeline.ListReceiptsForTickets(),
 			Zone:      nf.Zone,
 			Contacts:  nf.Contacts,
+			Ping:      *c.ping.Load(),
 			Incidents: nf.Store.IncidentsWith(incidentsShown, mayHaveTicket),
 
 			WaitingAlerts: nf.pipeline.ListWaitingAlerts(now),

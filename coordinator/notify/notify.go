@@ -350,6 +350,8 @@ type Error struct {
 
 	// Answer is what tickets and the status page show of the failure. If it is empty, they show Err.
 	Answer string
+
+	IsAnswer bool // an HTTP server has answered, so the way to it works
 }
 
 func (e *Error) Error() string { return e.Err.Error() }

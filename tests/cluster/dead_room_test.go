@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"mailquorum/internal/api"
+	"mailquorum/internal/config"
+	"mailquorum/internal/secret"
 	"mailquorum/tests/fake/mailsim"
 )
 
@@ -112,6 +114,33 @@ func TestThePingsGoOnIfAnotherDestinationHasTheAlert(t *testing.T) {
 			if !strings.Contains(told, want) {
 				b.Errorf("no ticket says %q: %s", want, told)
 			}
+		}
+	})
+}
+
+// A switch that does not know the check never misses a ping, so the monitor has to say so itself.
+func TestAnUnknownCheckIsATicket(t *testing.T) {
+	skipIfShort(t)
+	file, _ := readFirstSetup(t)
+	file += "dead_man: {allow: [10.0.0.0/8]}\n"
+	inWorld(t, file, func(b *bubble) {
+		var isKnown atomic.Bool
+		b.must(b.serveHTTPS("dead-man.check.test", http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+			if !isKnown.Load() {
+				fmt.Fprint(w, "OK (not found)")
+			}
+		})))
+		h := b.NewHost("eu-west")
+		b.Hosts["eu-west"] = h
+		b.must(h.WriteConfig(file))
+		b.must(h.WriteSecret(config.SecretsDir, "dead-man", secret.New("https://dead-man.check.test/a-secret-check")))
+		h.Start()
+
+		b.within(10*time.Minute, "the ticket", func() bool { return b.Room.has("refuses the pings of the monitor host eu-west") })
+		isKnown.Store(true)
+		b.within(30*time.Minute, "its resolve", func() bool { return b.Room.has("accepts the pings") })
+		if tickets := b.newTickets(); len(tickets) != 1 || b.Room.has("a-secret-check") {
+			b.Errorf("want one ticket, without the URL: %q", tickets)
 		}
 	})
 }

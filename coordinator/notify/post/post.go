@@ -155,7 +155,7 @@ func (c *Client) Post(ctx context.Context, header http.Header, body []byte) ([]b
 		}
 	}
 
-	e := &notify.Error{RetryAfter: parseRetryAfter(resp.Header.Get("Retry-After"))}
+	e := &notify.Error{IsAnswer: true, RetryAfter: parseRetryAfter(resp.Header.Get("Retry-After"))}
 	switch {
 	case status == http.StatusTooManyRequests,
 		status == http.StatusServiceUnavailable && c.refusesWith503:
