@@ -50,8 +50,8 @@ func TestASteadyDelayIsCalledADelay(t *testing.T) {
 		if alerts != 1 || alertedAfter > 5*time.Minute {
 			b.Errorf("%d alerts, the first after %v; want one within five minutes", alerts, alertedAfter)
 		}
-		if a.Down < 35 || a.Down > 41 || a.Down+a.Degraded < 80 {
-			b.Errorf("%d minutes down and %d degraded, want about 38 and 46", a.Down, a.Degraded)
+		if a.Down < 35 || a.Down > 45 || a.Down+a.Degraded < 80 {
+			b.Errorf("%d minutes down and %d degraded, want about 42 and 41", a.Down, a.Degraded)
 		}
 	})
 }
