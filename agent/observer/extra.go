@@ -19,6 +19,8 @@ type Extra struct {
 	// The caller sets these for RecordExtra.
 	Sent time.Time
 	Plus string // the suffix that its recipient had
+
+	IsRepeat bool // an earlier FreshAddress mail has already tested the same failure
 }
 
 // ExtraKind says what an Extra is for.
