@@ -227,7 +227,8 @@ func (t *tracker) recordSighting(fl *flight, s reader.Sighting) change {
 	}
 
 	wasMissed := fl.Outcome == probes.Lost && !s.IsMisfiled
-	isLate := wasMissed || fl.Latency > t.deadlineOf(fl.Canary)
+	stayedAway := fl.Outcome == probes.Bounced && s.At.Sub(fl.AttemptStart()) > t.deadlineOf(fl.Canary)
+	isLate := wasMissed || stayedAway || fl.Latency > t.deadlineOf(fl.Canary)
 	if !isLate && HasBounced(fl.Canary) { // that was another copy
 		fl.Reply, fl.Reporter, fl.Remote, fl.Error = probes.Reply{}, "", "", ""
 	}
