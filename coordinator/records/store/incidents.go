@@ -277,9 +277,9 @@ func (s *Store) applyReceipt(in *api.Incident, r Receipt) {
 
 // findFirstAttempt returns api.Event.FirstAttempt for an accepted alert, from all its revisions and senders.
 func (s *Store) findFirstAttempt(sent Receipt) (first time.Time) {
-	for _, r := range s.listReceipts(sent.Alert) {
+	for _, r := range s.appendReceiptsAt(nil, sent.Alert, sent.Destination) {
 		began := r.At.Add(-r.Retrying)
-		if r.Destination == sent.Destination && r.Action == Trigger && !r.IsOfTicket() && began.Before(sent.At) {
+		if r.Action == Trigger && !r.IsOfTicket() && began.Before(sent.At) {
 			setEarliest(&first, began)
 		}
 	}

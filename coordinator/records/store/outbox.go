@@ -1,10 +1,8 @@
 package store
 
 import (
-	"bytes"
 	"cmp"
 	"encoding/json"
-	"maps"
 	"slices"
 	"time"
 
@@ -160,146 +158,6 @@ func (s *Store) addJob(j Job) {
 	s.jobs.put(j.JobID, j)
 }
 
-// ReceiptState is the progress of a coordinator's attempt to send a notification.
-type ReceiptState uint8
-
-// An attempt begins as an intent and ends in one of the other states.
-const (
-	Intent ReceiptState = 1 // about to send
-	Failed ReceiptState = 2 // the destination did not confirm
-	Sent   ReceiptState = 3 // the destination accepted
-)
-
-// ReceiptID identifies a receipt. Each coordinator has one per job and destination.
-type ReceiptID struct {
-	JobID
-	Destination string `json:"Destination"`
-	Coordinator string `json:"Coordinator"`
-}
-
-// Receipt is a coordinator's signed statement about its latest attempt to send one
-// notification to one destination.
-type Receipt struct {
-	ReceiptID
-	State   ReceiptState `json:"State"`
-	Attempt uint32       `json:"Attempt"` // counts from 1
-	Maybe   bool         `json:"Maybe"`   // the destination may have accepted an attempt that failed
-	Title   uint32       `json:"Title"`   // CRC-32 of the summary as it was sent
-	At      time.Time    `json:"At"`      // by the signer's clock
-	Raw     []byte       `json:"Raw"`     // the signed message
-	Seen    time.Time    `json:"Seen"`    // when this coordinator received it, by its own clock
-
-	FirstSummary string `json:"FirstSummary,omitempty"` // with which the alert was opened at the destination
-	Unconfirmed  uint32 `json:"Unconfirmed,omitempty"`  // how many attempts have set Maybe; 0.5.0 does not count them
-
-	// The receipts of 0.7.0 lack these.
-	Retrying time.Duration `json:"Retrying,omitempty"` // from the signer's first attempt until At
-	Answer   string        `json:"Answer,omitempty"`   // to the last attempt that failed, without secrets
-}
-
-// HasFailed reports whether the receipt shows a failed attempt. The intent of a retry replaces that receipt.
-func (r Receipt) HasFailed() bool {
-	isRetry := r.State == Intent && r.Attempt > 1
-	return r.State == Failed || isRetry
-}
-
-// NewestAnswer returns a destination's answer to the newest attempt that has failed there, or "" if none is known.
-func NewestAnswer(receipts []Receipt, destination string) string {
-	var newest Receipt
-	for _, r := range receipts {
-		if r.Destination == destination && r.HasFailed() && r.Answer != "" && r.Seen.After(newest.Seen) {
-			newest = r
-		}
-	}
-	return newest.Answer
-}
-
-// isNewerThan orders the versions of a receipt: Sent wins, then the later attempt, then the
-// later state. The order is total, so keeping the newer version is commutative, associative
-// and idempotent.
-func (r Receipt) isNewerThan(o Receipt) bool {
-	if (r.State == Sent) != (o.State == Sent) {
-		return r.State == Sent
-	}
-	return cmp.Or(cmp.Compare(r.Attempt, o.Attempt), cmp.Compare(r.State, o.State),
-		r.At.Compare(o.At), bytes.Compare(r.Raw, o.Raw)) > 0
-}
-
-// IsNewReceipt reports whether adding r would change the store.
-func (s *Store) IsNewReceipt(r Receipt) bool {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.isNewReceipt(r)
-}
-
-func (s *Store) isNewReceipt(r Receipt) bool {
-	old, ok := s.receipts.rows[r.ReceiptID]
-	return !ok || r.isNewerThan(old)
-}
-
-func (s *Store) addReceipt(r Receipt) {
-	if !s.isNewReceipt(r) {
-		return
-	}
-
-	s.receipts.put(r.ReceiptID, r)
-	if in, ok := s.incidentOf(r.Alert); ok && r.State == Sent {
-		s.applyReceipt(&in, r)
-		s.incidents.put(in.ID, in)
-	}
-}
-
-// ReplaceReceipt deletes a receipt and adds another in its place, which has no effect on an incident's timeline.
-func (s *Store) ReplaceReceipt(old ReceiptID, r Receipt) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.receipts.delete(old)
-	if s.isNewReceipt(r) {
-		s.receipts.put(r.ReceiptID, r)
-	}
-	s.wakeWriter()
-}
-
-// AllReceipts returns the receipts of all alerts, sorted by ID.
-func (s *Store) AllReceipts() []Receipt {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return slices.SortedFunc(maps.Values(s.receipts.rows), compareReceipts)
-}
-
-// ListReceipts returns an alert's receipts, sorted by ID.
-func (s *Store) ListReceipts(alert api.AlertID) []Receipt {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.listReceipts(alert)
-}
-
-func (s *Store) listReceipts(alert api.AlertID) (out []Receipt) {
-	for id, r := range s.receipts.rows {
-		if id.Alert == alert {
-			out = append(out, r)
-		}
-	}
-	slices.SortFunc(out, compareReceipts)
-	return out
-}
-
-func compareReceipts(a, b Receipt) int {
-	return cmp.Or(a.compare(b.JobID), cmp.Compare(a.Destination, b.Destination), cmp.Compare(a.Coordinator, b.Coordinator))
-}
-
-// CountReceipts returns how many receipts of a coordinator the store has.
-func (s *Store) CountReceipts(coordinator string) (n int) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	for id := range s.receipts.rows {
-		if id.Coordinator == coordinator {
-			n++
-		}
-	}
-	return n
-}
-
 // Prune deletes the jobs and receipts of alerts that were over before the given time. Open
 // alerts keep theirs, because a resolve must find the destinations even months later.
 func (s *Store) Prune(before time.Time) {
@@ -326,7 +184,7 @@ func (s *Store) Prune(before time.Time) {
 	}
 	for id, r := range s.receipts.rows {
 		if isOver(id.Alert) && r.Seen.Before(before) {
-			s.receipts.delete(id)
+			s.deleteReceipt(id)
 		}
 	}
 	s.wakeWriter()

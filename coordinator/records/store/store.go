@@ -78,7 +78,8 @@ type Store struct {
 	writeErr error            // result of the last write
 	damage   []string
 
-	sortedRemarks []Remark // for ListRemarks, which each alert and each page calls
+	sortedRemarks []Remark      // for ListRemarks, which each alert and each page calls
+	receiptIndex  *receiptIndex // see indexReceipts
 
 	changed chan struct{} // capacity 1; wakes the writer
 	stop    chan struct{}
