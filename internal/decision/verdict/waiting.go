@@ -30,7 +30,7 @@ func (s *scope) findWaiting() (waiting Set) {
 	}
 
 	start := s.indexAt(arrival)
-	enough := s.runNeeded(s.wasPatchy(start)) * min(max(1, len(s.parts)), MaxTried)
+	enough := min(s.runNeeded(false)*(1+s.countBadBefore(start)), s.runNeeded(true)) * min(max(1, len(s.parts)), MaxTried)
 	recent := s.samples[start:]
 	mayShow := func(c *sample) bool { return s.isCounted(c) && c.isUnderWay() && c.noticed.IsZero() }
 	if len(recent) < enough || !s.isBlocked() && !slices.ContainsFunc(recent, mayShow) {
@@ -59,16 +59,15 @@ func (c *sample) isUnderWay() bool { return c.kind == pending || c.kind == absen
 // patchySamples is how many canaries before a stop show whether mail was failing on and off.
 const patchySamples = 12
 
-// wasPatchy reports whether several of the canaries before the one with that index failed or were late. A few failures
-// in a row may then be chance.
-func (s *scope) wasPatchy(index int) bool {
-	bad := 0
+// countBadBefore returns how many of the canaries just before the one with that index failed or were late. With each of
+// them, a few failures in a row are more likely to be chance.
+func (s *scope) countBadBefore(index int) (bad int) {
 	for _, c := range s.samples[max(0, index-patchySamples):index] {
 		if isBad, _ := s.isFailedOrLate(c); isBad && s.isCounted(c) {
 			bad++
 		}
 	}
-	return bad > 1
+	return bad
 }
 
 // The shortest times between the canaries that look for the end of a refusal.
@@ -77,14 +76,23 @@ const (
 	shortRefusalGap = 15 * time.Second // while it is too short to alert, since its length may add up with the next
 )
 
+// holdSamples is how many more canaries are spread over the time until held mail alerts. A few in a row may be late by
+// chance, and one arrival would show that.
+const holdSamples = 6
+
 // waitingGap returns the shortest time between the follow-ups of a blockage while all regions wait. Only a new canary
-// shows the end of a refusal, and mail whose bounces nobody reads may have been refused. Any other mail is waited for
-// until its deadline.
-func (s *scope) waitingGap(b *blockage, isShort bool) time.Duration {
+// shows the end of a refusal, and mail whose bounces nobody reads may have been refused. Any other mail that has alerted
+// is waited for until its deadline.
+func (s *scope) waitingGap(b *blockage, alertAfter time.Duration) time.Duration {
+	isShort := b.until.Sub(b.from) < alertAfter
 	mayHaveBounced := func(route int) bool { return s.service().Routes[route].MaySuppress }
 	switch {
-	case b.common.kind != absent && isShort:
+	case isShort && b.common.kind != absent:
 		return s.timing.Scale(shortRefusalGap)
+	case isShort && s.countSparedTurns() > 0: // hourlyLimit leaves room for one
+		return alertAfter / 2
+	case isShort:
+		return alertAfter / holdSamples
 	case b.common.kind != absent, slices.ContainsFunc(s.routes.Members(), mayHaveBounced):
 		return s.timing.Scale(refusalGap)
 	}
@@ -109,7 +117,7 @@ func (s *scope) countSparedTurns() int {
 	}
 
 	scheduled := int(s.timing.Scale(time.Hour)/service.Interval) + 1
-	toAlert := (s.runNeeded(false)+1)*s.voters.Len() - 1 // with those that date it, but not the first
+	toAlert := (s.runNeeded(false) + 1) * s.voters.Len() // with those that date it, and one between instead of the first
 	excess := scheduled + toAlert + leastProof - hourlyLimit*s.routes.Len()
 	if turns := int(s.timing.Scale(maxTurnWait) / service.Interval); excess > 0 && excess <= turns {
 		return turns
