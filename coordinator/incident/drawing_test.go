@@ -23,7 +23,7 @@ package incident
 //
 // Further lines add details to a service. In them, "." means all is well, and "-" that the last result stands.
 //
-//	in suspects  g gate (the default), m box, b both, d gate and the DNS, . nobody
+//	in suspects  g gate (the default), m box, b both, d gate and the DNS, r box, which may only restart, . nobody
 //	in route     x the route of post fails, o it fails at post's own servers, j it lands in junk, 2 both routes do,
 //	             J it lands in junk in the whole group
 //	in share     s its failing shares are slight, m also over a thirty-second, l also large; this line comes last
@@ -86,7 +86,7 @@ var (
 
 var detailMarks = map[string]string{
 	"":            ".kbovwd?-_xhuptsfl:XSLi",
-	"suspects":    ".gmbd",
+	"suspects":    ".gmbdr",
 	"route":       ".-xoj2J",
 	"share":       ".sml",
 	"proof":       ".lxq",

@@ -65,7 +65,7 @@ var (
 		't': {Reason: vote.Refused, BlocksTenant: true},
 	}
 	lostShares  = map[byte]float64{'s': 0, 'f': 0.1, 'l': 0.5}
-	suspectSets = map[byte][]roster.Provider{'g': {gate}, 'm': {box}, 'b': {gate, box}, 'd': {gate, firstDNS}}
+	suspectSets = map[byte][]roster.Provider{'g': {gate}, 'm': {box}, 'r': {box}, 'b': {gate, box}, 'd': {gate, firstDNS}}
 	firstDNS    = roster.Provider{Kind: roster.DNS, Name: "d1.test"}
 	pathChanges = map[byte]vote.Change{
 		'm': {Kind: vote.ChangedMX, Old: "mx.gate.test", New: "mx2.gate.test"},
@@ -278,6 +278,7 @@ func (f *flow) addDetail(v *verdict.Verdict, detail string, s span) {
 	switch {
 	case detail == "suspects":
 		v.Suspects = f.service.Path.SetOf(suspectSets[s.mark]...)
+		v.MayBeRestart = s.mark == 'r'
 	case s.mark == '.':
 	case detail == "route":
 		if s.mark != '2' {

@@ -58,6 +58,7 @@ var questions = map[string]func(judgement) string{
 		return joinParts(formatSpan(j.SetupTrouble), formatCause(j.SetupTrouble))
 	},
 	"suspects": formatSuspects,
+	"restart":  formatRestart,
 
 	// A domain's part in the trouble of its group.
 	"own": func(j judgement) string {
@@ -221,6 +222,10 @@ func formatSuspects(j judgement) string {
 		names = append(names, p.Name)
 	}
 	return joinParts(names...)
+}
+
+func formatRestart(j judgement) string {
+	return map[bool]string{true: "may be a restart", false: "no restart"}[j.MayBeRestart]
 }
 
 func formatOnsets(j judgement) string {

@@ -39,6 +39,7 @@ type scope struct {
 	isInDoubt bool // some canaries have failed, and follow-ups have not cleared that up yet
 
 	isProvenBeside bool // the other directions supply its proof: see askForProofs
+	mayBeRestart   bool // see Verdict.MayBeRestart
 
 	isSettingUp   bool      // the scope is a single domain whose mail has never worked
 	setupFailures []*sample // the failures of such a domain, once there are two
