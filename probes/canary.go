@@ -142,6 +142,10 @@ func (c Canary) AttemptStart() time.Time { return c.Sent.Add(c.Greylisted + c.Wa
 // lost: it may have bounced where nobody reads, or have met our own closed port.
 func (c Canary) IsUnaccounted() bool { return c.Outcome == Unknown && c.Stage == StageTransit }
 
+// IsJournalStart reports whether this is the record with which a region begins a new journal. The region does not know
+// the canaries that it may have sent before.
+func (c Canary) IsJournalStart() bool { return c.IsScan && c.Stage == StageNone }
+
 // Excuse is trouble of the monitor's own, for which a region sets a canary aside. The empty value is none, and
 // package excuse defines the others.
 type Excuse string

@@ -48,8 +48,11 @@ func (o *Observer) RecordStart(now time.Time, isPortKept bool) {
 	e.isRunning = true
 	stopped := cmp.Or(e.Listened, now)
 	pause := now.Sub(stopped)
-	if pause > o.timing.Negligible {
-		o.recordTimeOff(stopped, pause)
+	switch {
+	case e.Listened.IsZero():
+		o.recordForAll(probes.Canary{Sent: now}) // see probes.Canary.IsJournalStart
+	case pause > o.timing.Negligible: // SLA reports count that time as unknown
+		o.recordForAll(probes.Canary{Sent: stopped, Latency: pause, Stage: probes.StageRetrieve, SetAside: excuse.Off})
 	}
 	if isPortKept && pause <= o.timing.Scale(greetingPatience) {
 		return
@@ -80,8 +83,9 @@ func (o *Observer) RecordStart(now time.Time, isPortKept bool) {
 	o.reviewEnds(before)
 }
 
-// recordTimeOff stores the time in which the agent did not run, once for each service. SLA reports count it as unknown.
-func (o *Observer) recordTimeOff(stopped time.Time, pause time.Duration) {
+// recordForAll stores a record about the whole host, once for each service.
+func (o *Observer) recordForAll(c probes.Canary) {
+	c.IsScan, c.Outcome = true, probes.Unknown
 	isRecorded := map[int]bool{}
 	for _, route := range o.order {
 		if isRecorded[route.Service] {
@@ -90,16 +94,7 @@ func (o *Observer) recordTimeOff(stopped time.Time, pause time.Duration) {
 		isRecorded[route.Service] = true
 
 		s := &o.roster.Services[route.Service]
-		o.rejudged = append(o.rejudged, probes.Canary{
-			ID:       o.recordID(o.scanID(route, stopped)),
-			Service:  s.Name,
-			Route:    s.Routes[route.Route].Name,
-			IsScan:   true,
-			Sent:     stopped,
-			Latency:  pause,
-			Outcome:  probes.Unknown,
-			Stage:    probes.StageRetrieve,
-			SetAside: excuse.Off,
-		})
+		c.ID, c.Service, c.Route = o.recordID(o.scanID(route, c.Sent)), s.Name, s.Routes[route.Route].Name
+		o.rejudged = append(o.rejudged, c)
 	}
 }

@@ -141,9 +141,33 @@ func TestMailToAReplacedMailboxIsGivenUp(t *testing.T) {
 			t.Fatal(err)
 		}
 
-		isUnknown := func(c probes.Canary) bool { return c.Outcome == probes.Unknown }
+		isUnknown := func(c probes.Canary) bool { return c.Outcome == probes.Unknown && !c.IsScan }
 		if got := slices.ContainsFunc(g.TakeChanges().Store, isUnknown); got != c.isGivenUp {
 			t.Errorf("mail to %s is given up = %t when the route goes to %s, want %t", c.sentTo, got, c.nowTo, c.isGivenUp)
+		}
+	}
+}
+
+func TestMissingMailIsGivenUpWhenItsBouncesAreNoLongerRead(t *testing.T) {
+	for isRead, bounces := range map[bool][]int{true: {0}, false: nil} {
+		ro := wiretest.NewRoster([]string{"mail"}, "here")
+		canary := probes.Canary{
+			ID: probes.NewID(), Route: ro.Services[0].Routes[0].Name, Sent: at(1), Outcome: probes.Lost, Stage: probes.StageTransit,
+		}
+		g, err := New(at(600), Config{
+			Roster:      ro,
+			Routes:      []Route{{Bounces: bounces}},
+			Mailboxes:   []Mailbox{{Name: "box"}},
+			Retention:   roster.TrackedFor,
+			IsSettingUp: func(int) bool { return false },
+		}, Past{Journal: unfinishedJournal{canary: canary}})
+		if err != nil {
+			t.Fatal(err)
+		}
+
+		isGivenUp := func(c probes.Canary) bool { return c.ID == canary.ID && c.Stage == probes.StageRetrieve }
+		if got := slices.ContainsFunc(g.TakeChanges().Store, isGivenUp); got == isRead {
+			t.Errorf("the mail is given up = %t while its bounces are read = %t", got, isRead)
 		}
 	}
 }

@@ -220,6 +220,9 @@ func (r *replicator) fetchBatch(conn net.Conn, agent roster.Node) (more bool, er
 	r.isFailing.Store(err != nil)
 	for _, e := range batch.Entries {
 		r.noteChange(e.Canary.Sent)
+		if e.Canary.IsJournalStart() { // the region no longer looks for its missing mail
+			r.noteChange(e.Canary.Sent.Add(-roster.TrackedFor))
+		}
 	}
 	return answer.More, err
 }

@@ -18,7 +18,7 @@ import (
 // may be a small part of the incident, and any canary that was held up before or after.
 type backlogCount struct {
 	api.Backlog
-	later api.Backlog // the timely canaries since Until, which count only if more trouble follows
+	later api.Backlog // the timely canaries since the last one in trouble, which count only if more trouble follows
 }
 
 // newBacklogCounts returns a count for each service of an incident that has its spans.
@@ -57,10 +57,8 @@ func (b *backlogCount) add(c downtime.Canary, fate api.Fate) {
 	case fate == api.FateFailed && b.From.IsZero():
 		b.From, b.Until = c.Sent, c.Sent
 	case fate != api.FateOnTime, b.From.IsZero(), c.Sent.Before(b.From):
-	case c.Sent.After(b.Until):
-		b.later = b.later.Plus(one)
 	default:
-		b.Backlog = b.Plus(one)
+		b.later = b.later.Plus(one)
 	}
 }
 

@@ -186,7 +186,7 @@ func TestHowFiguresAreWorded(t *testing.T) {
 		},
 		"unknown time": {
 			[]api.Span{span(api.Down, 0, 4, 4), lapse},
-			"mail was stuck for 4 minutes between 11:00 and 11:13. For 9 minutes, too few regions could tell.",
+			"mail was stuck for 4 minutes between 11:00 and 11:13. For 9 minutes, the test messages could not tell.",
 		},
 		"a failing share": {
 			[]api.Span{span(api.Degraded, 0, 50, 15)},

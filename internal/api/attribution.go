@@ -56,6 +56,13 @@ func (t Tally) LongestWait() (Wait, bool) {
 	return slices.MaxFunc(t.Waits, func(a, b Wait) int { return cmp.Compare(a.Length, b.Length) }), true
 }
 
+// OutsideHold is the time [From, To) in which an outside provider has held a service's test messages.
+type OutsideHold struct {
+	Service string    `json:"service"`
+	From    time.Time `json:"from"`
+	To      time.Time `json:"to"`
+}
+
 // IsFalseAlarm reports whether a person has marked the incident as a false alarm. It is then not public, and its
 // downtime and degraded time count as unknown.
 func (in Incident) IsFalseAlarm() bool {

@@ -21,6 +21,11 @@ type Span struct {
 
 	IsInferred   bool `json:"inferred,omitempty"`   // the messages of like domains show it, and the domain's own do not
 	IsUnreadable bool `json:"unreadable,omitempty"` // it is down only because the mailbox could not be read
+
+	// A service's first downtime has LastGood, and its last has FirstGood. They are when the nearest test messages were sent
+	// that arrived in time, so the true start and end lie within them. Each is zero if there was none within three turns.
+	LastGood  time.Time `json:"last_good,omitzero"`
+	FirstGood time.Time `json:"first_good,omitzero"`
 }
 
 // Length returns the difference of its two times as a clock without seconds shows them.
@@ -47,7 +52,7 @@ func (s Span) Until(end time.Time) (Span, bool) {
 		return s, true
 	}
 
-	s.To = end
+	s.To, s.FirstGood = end, time.Time{}
 	s.Minutes = int(s.Length() / time.Minute)
 	s.Down = min(s.Down, s.Minutes)
 	return s, s.From.Before(end)
@@ -62,6 +67,8 @@ type Figures struct {
 	Left      time.Time     // when it was removed or moved, if it had not recovered by then
 	Downtime  time.Duration // includes Share and Unreadable
 	Unknown   time.Duration
+
+	LastGood, FirstGood time.Time // as in Span
 
 	Share         time.Duration // the part of Downtime that stands for a failing share of the mail
 	Unreadable    time.Duration // the part in which only the mailbox could not be read
@@ -78,6 +85,7 @@ func (in Incident) FiguresOf(service string) Figures {
 	for _, s := range in.SpansOf(service) {
 		down := time.Duration(s.Down) * time.Minute
 		f.Downtime += down
+		f.LastGood, f.FirstGood = cmp.Or(f.LastGood, s.LastGood), cmp.Or(s.FirstGood, f.FirstGood)
 		if s.IsInferred {
 			f.Inferred += down
 		}

@@ -126,7 +126,7 @@ func describeFigures(in api.Incident, f api.Figures, now time.Time) string {
 	if _, direction := in.DomainOfService(f.Service); direction != "" {
 		email = Capitalize(email)
 	}
-	unknown := onlyIf(f.Unknown > 0, "For "+duration.Format(f.Unknown, duration.Words)+", too few regions could tell.")
+	unknown := onlyIf(f.Unknown > 0, "For "+duration.Format(f.Unknown, duration.Words)+", the test messages could not tell.")
 	if !f.IsMeasured {
 		return paragraphOf(email+" had some failures, but no downtime of a minute or more was seen.", unknown)
 	}
@@ -169,7 +169,19 @@ func describeFigures(in api.Incident, f api.Figures, now time.Time) string {
 			"For "+duration.Format(f.Inferred, duration.Words)+
 				" of that, its own test messages were too few, so the downtime is inferred from other domains with the same "+
 				"providers."),
-		unknown, left)
+		unknown, left, describeGoodMail(f, func(t time.Time) string { return clockSince(in.Onset, t, now) }))
+}
+
+// describeGoodMail says between which test messages some downtime has begun and ended, or returns "".
+func describeGoodMail(f api.Figures, clock func(time.Time) string) string {
+	switch {
+	case f.LastGood.IsZero():
+		return onlyIf(!f.FirstGood.IsZero(), "The first good test message after it was sent at "+clock(f.FirstGood)+".")
+	case f.FirstGood.IsZero():
+		return "The last good test message before it was sent at " + clock(f.LastGood) + "."
+	}
+	return "The last good test message before it was sent at " + clock(f.LastGood) + ", and the first after it at " +
+		clock(f.FirstGood) + "."
 }
 
 // departure says how a service has left an incident.

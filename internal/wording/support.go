@@ -35,8 +35,11 @@ func SupportCase(r api.Report, lookups []api.Lookup) string {
 			". All times are UTC.",
 		"",
 		supportLine("Affected", supportAffected(in)),
-		supportLine("First failure", supportTime(in.Onset)),
 	}
+	if good := in.Longest().LastGood; !good.IsZero() && good.Before(in.Onset) {
+		lines = append(lines, supportLine("Last good test", supportTime(good)))
+	}
+	lines = append(lines, supportLine("First failure", supportTime(in.Onset)))
 	if !in.Stopped.IsZero() {
 		lines = append(lines, supportLine("Mail stopped", supportTime(in.Stopped)))
 	}

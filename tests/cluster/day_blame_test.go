@@ -61,8 +61,7 @@ func (d *dayTale) checkSoleSuspects(service string, incidents []api.Incident) {
 }
 
 // checkCharges compares each minute that a direction's account charges to a provider with that provider's own faults.
-// Minutes in which only the schedule could show the end of its refusal do not count towards maxInnocentMinutes.
-func (d *dayTale) checkCharges(truth serviceTruth, account api.SLA, reserve reserveUse) {
+func (d *dayTale) checkCharges(account api.SLA) {
 	byProvider := account.Charges
 	if account.Provider != "" { // internal mail has only one
 		byProvider = []api.SLA{account}
@@ -89,16 +88,10 @@ func (d *dayTale) checkCharges(truth serviceTruth, account api.SLA, reserve rese
 		d.charged.innocent += len(innocent)
 		d.charged.worst = max(d.charged.worst, len(innocent))
 
-		unexplained := slices.DeleteFunc(slices.Clone(innocent), func(minute window) bool {
-			return slices.ContainsFunc(d.providerFaults, func(f providerFault) bool {
-				return f.provider == providerWords[kind] && truth.awaitsSchedule(f, reserve, minute)
-			})
-		})
-		if len(unexplained) > maxInnocentMinutes {
-			d.Errorf("a healthy provider is charged: %s for %s, with %s", charge.Provider, account.Service, formatMinutes(unexplained))
+		if len(innocent) > maxInnocentMinutes {
+			d.Errorf("a healthy provider is charged: %s for %s, with %s", charge.Provider, account.Service, formatMinutes(innocent))
 		} else if len(innocent) > 0 {
-			d.Logf("%s had no fault in %s that it is charged with for %s; in %d of them the follow-ups were used up after a refusal",
-				charge.Provider, formatMinutes(innocent), account.Service, len(innocent)-len(unexplained))
+			d.Logf("%s had no fault in %s that it is charged with for %s", charge.Provider, formatMinutes(innocent), account.Service)
 		}
 	}
 }

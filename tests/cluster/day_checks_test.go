@@ -31,12 +31,12 @@ func (d *dayTale) checkAll() {
 	figures := d.readFigures(d.coordinator(allRegions[0]))
 	for _, account := range figures.Accounts {
 		truth := d.ofService(account.Service, account.Interval, d.roster().Timing.WithDefaults(), messages)
-		d.checkAccount(truth, account)
+		d.checkAccount(truth, account, d.readReserveUse(account.Service, messages))
 		d.checkIncidentDowntime(truth, account, figures.Incidents)
 		d.checkGoodNews(truth)
 		d.checkNames(truth, figures.Incidents)
 		d.checkSoleSuspects(account.Service, figures.Incidents)
-		d.checkCharges(truth, account, d.readReserveUse(account.Service, messages))
+		d.checkCharges(account)
 		d.checkAlerts(truth)
 	}
 	if len(figures.Accounts) != len(allServices) {
@@ -191,7 +191,7 @@ func formatMinutes(minutes []window) string {
 }
 
 // checkAccount compares each minute of an SLA account with the truth. A minute in which the truth changes may count either way.
-func (d *dayTale) checkAccount(truth serviceTruth, account api.SLA) {
+func (d *dayTale) checkAccount(truth serviceTruth, account api.SLA, reserve reserveUse) {
 	runs := runsByMinute(account)
 	certain := truth.certainOutages()
 	possible := truth.possibleDowntime()
@@ -215,7 +215,7 @@ func (d *dayTale) checkAccount(truth serviceTruth, account api.SLA) {
 		case !isCertain:
 		case run.State != string(sla.ClassUnknown):
 			problem = "an outage counts as " + cmp.Or(run.State, "up")
-		case !truth.mayBeUnknown(minute):
+		case !truth.mayBeUnknown(minute) && !truth.isAfterLastSign(reserve, minute):
 			problem = "an outage is unknown without a reason"
 		}
 		if problem != "" {

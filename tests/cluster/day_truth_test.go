@@ -283,7 +283,8 @@ func (s serviceTruth) certainOutages() (certain []window) {
 // possibleDowntime returns the times that the monitor may count as down.
 //
 // An outage catches the mail that is under way at its start. It seems to last until new mail has arrived in most
-// regions, which takes a round at most. Inbound mail may first need a fresh address, because the relay suppresses
+// regions, which takes a round at most, but only for a minute after the last message that shows it.
+// Inbound mail may first need a fresh address, because the relay suppresses
 // one that has bounced. That is tried after a pause and another failure, which may take another round. If a fault of
 // our own delays the proof, the same time is allowed again after it, but the fault itself is no downtime.
 func (s serviceTruth) possibleDowntime() (possible []window) {
@@ -300,6 +301,7 @@ func (s serviceTruth) possibleDowntime() (possible []window) {
 		}
 
 		proved := s.findRecovery(o.until)
+		proved = instant.Min(proved, s.findLastSign(window{o.from, proved}, o.until).Add(time.Minute+s.timing.Overdue))
 		possible = append(possible, window{o.from.Add(-transit), instant.Min(proved, o.until.Add(limit))})
 		for _, f := range s.own {
 			if (window{o.until, proved}).contains(f.until) {
@@ -308,6 +310,17 @@ func (s serviceTruth) possibleDowntime() (possible []window) {
 		}
 	}
 	return possible
+}
+
+// findLastSign returns when the last failed message of some time was sent or has arrived, or else the repair.
+func (s serviceTruth) findLastSign(during window, repaired time.Time) time.Time {
+	last := repaired
+	for _, m := range s.messages {
+		if m.HasFailed && during.contains(m.Sent) {
+			last = instant.Max(last, instant.Max(m.Sent, m.Seen))
+		}
+	}
+	return last
 }
 
 // findRecovery returns when most regions had received a message that was sent after a repair, or else the present.

@@ -22,7 +22,7 @@ func (m *mail) findOtherSender() (replaced periods) {
 	isReplaced := false
 	for _, c := range m.canaries {
 		switch {
-		case !c.isTimely() || c.isFromOtherDomain == isReplaced:
+		case !c.IsTimely() || c.isFromOtherDomain == isReplaced:
 		case isReplaced:
 			replaced.add(from, c.sent)
 			isReplaced = false

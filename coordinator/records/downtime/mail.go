@@ -221,7 +221,7 @@ func (m *mail) markLocalFailures() {
 	afterTimely := 0               // the index after the newest of those
 
 	for i, c := range m.canaries {
-		if c.isTimely() {
+		if c.IsTimely() {
 			if run := m.canaries[afterTimely:i]; m.isGroup && len(run) > 0 && m.failsInParts(reach.Widespread, run) {
 				maps.DeleteFunc(streaks, func(_ way, s *streak) bool { return !s.isLocal })
 			}

@@ -15,7 +15,7 @@ func (m *mail) findSelective() []reach.Trouble {
 	var results []reach.Result
 	for _, c := range m.canaries {
 		voter := slices.Index(names, c.region)
-		if voter < 0 || !c.isTimely() && !m.isSlowOrLost(c) {
+		if voter < 0 || !c.IsTimely() && !m.isSlowOrLost(c) {
 			continue
 		}
 
@@ -24,7 +24,7 @@ func (m *mail) findSelective() []reach.Trouble {
 			r.Arrived = time.UnixMilli(c.arrival())
 		}
 		switch {
-		case c.isTimely():
+		case c.IsTimely():
 		case c.isLost(), c.latency > m.timing.Deadline.Milliseconds():
 			r.Fate = reach.Stopped
 		default:

@@ -7,7 +7,7 @@ import (
 )
 
 // counts reports whether a canary says anything about the service's mail.
-func (c canary) counts() bool { return c.HasFailed || c.isTimely() }
+func (c canary) counts() bool { return c.HasFailed || c.IsTimely() }
 
 // findSetup returns the time before a service had ever worked. The regions set aside each canary that is late or fails
 // meanwhile. A setup never begins again, so it takes all the time before the first canary that counts.
@@ -46,7 +46,7 @@ func (m *mail) findUntested(isEstablished bool) (untested periods) {
 // another region. The group's canaries stand in for it meanwhile. That ends as soon as any region cannot test the
 // domain. events are those of all regions.
 func (m *mail) findFirstWait(events []event, region string) (wait periods) {
-	first := slices.IndexFunc(m.canaries, func(c canary) bool { return c.isTimely() })
+	first := slices.IndexFunc(m.canaries, func(c canary) bool { return c.IsTimely() })
 	if first < 0 || !m.takesTurns {
 		return nil
 	}

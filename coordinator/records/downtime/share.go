@@ -27,7 +27,7 @@ func (m *mail) findShares(down periods) (degraded, losing periods) {
 	sample := make([]canary, 0, len(m.canaries))
 	for _, c := range m.canaries {
 		isAnothersTrouble := c.isLocal && m.isGroup
-		if (c.isTimely() || c.HasFailed) && !isAnothersTrouble && !down.contains(c.sent) {
+		if (c.IsTimely() || c.HasFailed) && !isAnothersTrouble && !down.contains(c.sent) {
 			sample = append(sample, c)
 		}
 	}
@@ -104,7 +104,7 @@ func (m *mail) failsMostlyAtOne(canaries []canary, attribute func(canary) string
 	all, most := 0, 0
 	for _, c := range canaries {
 		switch value := attribute(c); {
-		case c.isTimely():
+		case c.IsTimely():
 			failures[value] += 0
 		case m.isSlowOrLost(c) && !c.isLocal:
 			failures[value]++
