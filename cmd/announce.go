@@ -19,7 +19,8 @@ func newAnnounce() *cobra.Command {
 		Use:   "announce DOMAIN|all TEXT...",
 		Short: "Tell your users about trouble that the monitor cannot see",
 		Long: `Shows a text in the public view and its feed, without your name, until you end it.
-It needs no incident, holds back no alert and changes no uptime.
+It needs no incident, holds back no alert and changes no uptime. "all" stands for the
+domains that are monitored now.
 mailquorum status lists the announcements with their IDs.`,
 		Example: `  mailquorum announce example.com "Outlook cannot connect. Please use webmail."
   mailquorum announce --end ID`,
@@ -41,13 +42,14 @@ mailquorum status lists the announcements with their IDs.`,
 			if args[0] != "all" {
 				r.Services = args[:1]
 			}
-			return s.sendRemark(cmd, r, func(r api.Remark) string {
-				return "The announcement is public. To end it: mailquorum announce --end " + r.ID
+			return s.publishText(cmd, r, func(r api.Remark, readers string) string {
+				return "The announcement is public for the users of " + readers + ". To end it: mailquorum announce --end " + r.ID
 			})
 		},
 	}
 
 	s.addFlags(cmd)
+	s.addConfirmFlag(cmd)
 	cmd.Flag("text").Usage = "the public text, instead of TEXT"
 	cmd.Flags().StringVar(&end, "end", "", "end the announcement with this `ID`")
 	return cmd

@@ -18,7 +18,8 @@ func TestAnAnnouncementFromInit(t *testing.T) {
 	}
 
 	for _, readers := range []string{"provider.test", "all"} {
-		_, end, _ := strings.Cut(strings.TrimSpace(h.want(exitOK, "announce "+readers+" Outlook is down.")), "mailquorum ")
+		said := h.want(exitOK, "announce "+readers+" Outlook is down.", "for the users of provider.test.")
+		_, end, _ := strings.Cut(strings.TrimSpace(said), "mailquorum ")
 		h.await("status", end)
 		h.wantAnswer(http.DefaultClient, "http://"+h.listen+"/public/", "", http.StatusOK, "Outlook is down.")
 		h.want(exitOK, end, "The announcement was ended.")

@@ -116,6 +116,9 @@ func describeFile(f *config.File) []string {
 	for _, name := range slices.Sorted(maps.Keys(rules)) {
 		facts = append(facts, "provider "+name+": "+rules[name].DescribeTarget())
 	}
+	if list := f.DescribePublicList(); list != "" {
+		facts = append(facts, list)
+	}
 	return facts
 }
 

@@ -25,6 +25,8 @@ type remarkClient struct {
 	tokenRef string
 	author   string
 	text     string
+
+	isConfirmed bool // of a public text
 }
 
 func (s *remarkClient) addFlags(cmd *cobra.Command) {
@@ -33,6 +35,38 @@ func (s *remarkClient) addFlags(cmd *cobra.Command) {
 		"the coordinator's secret api-token, as `file:PATH` or env:NAME; not needed with sudo on its own host")
 	cmd.Flags().StringVar(&s.author, "author", "", "your name; default: $SUDO_USER or $USER")
 	cmd.Flags().StringVarP(&s.text, "text", "m", "", "a reason or comment")
+}
+
+// addConfirmFlag is for the commands that publish a text.
+func (s *remarkClient) addConfirmFlag(cmd *cobra.Command) {
+	cmd.Flags().BoolVar(&s.isConfirmed, "confirm", false, "publish the text even if it names one customer to another")
+}
+
+// publishText sends an update or an announcement. done also gets the domains whose users can read it.
+func (s *remarkClient) publishText(cmd *cobra.Command, r api.Remark, done func(r api.Remark, readers string) string) error {
+	r.AreNamesChecked = s.isConfirmed
+	err := s.sendRemark(cmd, r, func(r api.Remark) string { return done(r, s.nameReaders(cmd, r)) })
+	if err != nil && strings.HasSuffix(err.Error(), api.ErrNamesCustomer.Error()) {
+		return fmt.Errorf("%w with --confirm", err)
+	}
+	return err
+}
+
+// nameReaders names each domain whose users can read a text that was published, unless those are all of many.
+func (s *remarkClient) nameReaders(cmd *cobra.Command, r api.Remark) string {
+	var status api.Status
+	switch _, err := s.get(cmd.Context(), "api/v1/status", &status); {
+	case len(r.Services) == 0 && r.Kind == api.Update: // a host of 0.9.2 does not say
+		return "all affected domains"
+	case err != nil:
+		return cmp.Or(r.ServiceNames(), "all domains")
+	}
+
+	domains := status.Domains()
+	if readers := wording.ListReaders(domains, r); len(readers) > api.MaxListed && len(readers) < len(domains) {
+		return strings.Join(readers, ", ")
+	}
+	return wording.NameReaders(domains, r)
 }
 
 // sendRemark sends r and prints the text that done makes of the stored remark.
@@ -95,8 +129,8 @@ func newIncidentsNote() *cobra.Command {
 			r := api.Remark{Kind: api.Note, Incident: args[0], Text: strings.Join(args[1:], " "), Of: corrects}
 			r.Services = services
 			switch {
-			case !isPublic && (corrects != "" || services != nil):
-				return usageErrorf("--corrects and --domain need --public")
+			case !isPublic && (corrects != "" || services != nil || s.isConfirmed):
+				return usageErrorf("--corrects, --domain and --confirm need --public")
 			case confirmed != "" && isPublic:
 				return usageErrorf("--provider-confirmed-at is only for the report: " +
 					"tell your users in a second command, with --public")
@@ -108,30 +142,30 @@ func newIncidentsNote() *cobra.Command {
 				return argumentError(cmd, args)
 			case isPublic:
 				r.Kind = api.Update
+				return s.publishText(cmd, r, describeUpdate)
 			}
-
-			return s.sendRemark(cmd, r, func(r api.Remark) string {
-				if isPublic && r.Text == "" {
-					return r.Incident + ": the update is withdrawn"
-				}
-				if isPublic {
-					return r.Incident + ": published. To correct it, add --corrects " + cmp.Or(r.Of, r.ID)
-				}
-				return r.Incident + ": noted"
-			})
+			return s.sendRemark(cmd, r, func(r api.Remark) string { return r.Incident + ": noted" })
 		},
 	}
 
 	s.addFlags(cmd)
+	s.addConfirmFlag(cmd)
 	cmd.Flags().BoolVar(&isPublic, "public", false, "show the text on the public view and in its feed, without your name")
 	cmd.Flags().StringSliceVar(&services, "domain", nil,
-		"show it only to the users of this `DOMAIN`; default: to all affected domains")
+		"show it only to the users of this `DOMAIN`; default: to those of the domains that are affected now")
 	cmd.Flags().StringVar(&corrects, "corrects", "",
 		"replace the text of the update with this `ID`; an empty text withdraws it")
 	cmd.Flags().StringVar(&confirmed, "provider-confirmed-at", "",
 		"record for the report the `TIME` at which the provider confirmed its outage: now, 12:15 or \"2026-11-20 12:15\"; "+
 			"give it again to correct it, or none to withdraw it")
 	return cmd
+}
+
+func describeUpdate(r api.Remark, readers string) string {
+	if r.Text == "" {
+		return r.Incident + ": the update is withdrawn"
+	}
+	return r.Incident + ": published for the users of " + readers + ". To correct it, add --corrects " + cmp.Or(r.Of, r.ID)
 }
 
 // sendConfirmation turns a note into the record of when the provider confirmed the incident. at is a time, or "none".
@@ -199,7 +233,7 @@ all mail that passes through it. ` + effect,
 				if !now.Before(r.Until) {
 					hint = "it is over already, so it changes only the reports; your team is told of that"
 				}
-				return describeSilence(status, r) + "\n" + hint
+				return describeSilence(status, r) + "\n" + s.describeLongerPause(cmd, r, now) + hint
 			})
 		},
 	}
@@ -210,6 +244,20 @@ all mail that passes through it. ` + effect,
 	cmd.Flags().StringVar(&until, "until", "", "when it ends; 02:00 means the first after its start")
 	cmd.Flags().StringVar(&length, "for", "", "how long it lasts, as 90m, 4h or 2d, instead of --until")
 	return cmd
+}
+
+// describeLongerPause returns a line if other windows keep the alerts off after the end of r. Only a new status shows
+// which of them r has replaced.
+func (s *remarkClient) describeLongerPause(cmd *cobra.Command, r api.Remark, now time.Time) string {
+	var status api.Status
+	if _, err := s.get(cmd.Context(), "api/v1/status", &status); err != nil || !now.Before(r.Until) {
+		return ""
+	}
+
+	if text := wording.LongerPause(status, r, func(t time.Time) string { return formatZoned(t, now) }); text != "" {
+		return strings.TrimSpace(text) + "\n"
+	}
+	return ""
 }
 
 // describeSilence names a silence or maintenance by its mail and its times.

@@ -1,12 +1,15 @@
 package cmd
 
 import (
+	"fmt"
 	"io"
 	"net/http"
 	"net/http/httptest"
 	"os/exec"
 	"strings"
 	"testing"
+
+	"mailquorum/internal/api"
 )
 
 // TestAuthorWithoutEnvironment: cron and services have no $USER.
@@ -31,6 +34,27 @@ func TestWithdrawingAnUpdate(t *testing.T) {
 		var out buffer
 		if run(t.Context(), args, &out, &out); !strings.Contains(out.String(), want) {
 			t.Errorf("%q prints %q, want %q", args, &out, want)
+		}
+	}
+}
+
+func TestARefusedNameLeadsToTheFlagThatConfirmsIt(t *testing.T) {
+	coordinator := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if body, _ := io.ReadAll(r.Body); r.Method == http.MethodGet || strings.Contains(string(body), `"names_checked":true`) {
+			io.WriteString(w, `{"id": "a1"}`)
+			return
+		}
+		w.WriteHeader(http.StatusBadRequest)
+		fmt.Fprintf(w, `{"error": "the text names b.test. %v"}`, api.ErrNamesCustomer)
+	}))
+	defer coordinator.Close()
+	t.Setenv("MAILQUORUM_TOKEN", "0123456789abcdef0123456789abcdef")
+
+	for flag, want := range map[string]string{"": "confirm the text with --confirm", "--confirm": "announce --end a1"} {
+		var out buffer
+		run(t.Context(), strings.Fields("announce a.test As at b.test. --url "+coordinator.URL+" "+flag), &out, &out)
+		if !strings.Contains(out.String(), want) {
+			t.Errorf("announce %s prints %q, want %q", flag, &out, want)
 		}
 	}
 }

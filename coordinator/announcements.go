@@ -6,6 +6,14 @@ import (
 	"mailquorum/internal/api"
 )
 
+// announcements returns those that nobody has ended, newest first, each with the readers that it may have.
+func (c *Coordinator) announcements() (open []api.Remark) {
+	for _, r := range c.cfg.listAnnouncements() {
+		open = append(open, c.withReaders(r))
+	}
+	return open
+}
+
 // listAnnouncements returns the announcements that nobody has ended, newest first.
 func (c *Config) listAnnouncements() (open []api.Remark) {
 	isEnded := map[string]bool{}
@@ -14,10 +22,10 @@ func (c *Config) listAnnouncements() (open []api.Remark) {
 		case api.Announcement:
 			open = append(open, r.Remark)
 		case api.End:
-			isEnded[r.Of] = true
+			isEnded[wholeID(r.Of)] = true
 		}
 	}
-	return slices.DeleteFunc(open, func(r api.Remark) bool { return isEnded[r.ID] })
+	return slices.DeleteFunc(joinParts(open), func(r api.Remark) bool { return isEnded[r.ID] })
 }
 
 // isOpenAnnouncement reports whether an announcement has that ID, and has not been ended.

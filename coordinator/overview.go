@@ -93,7 +93,7 @@ func (c *Coordinator) Overview() api.Status { return c.withMail(c.withDue(c.with
 // DomainOverview is Overview with only the services of one api.Service.Domain. Its incidents and
 // silences are still those of all.
 func (c *Coordinator) DomainOverview(domain string) api.Status {
-	isOfAnother := func(s roster.Service) bool { return api.Service{Name: s.Name, Path: s.Path}.Domain() != domain }
+	isOfAnother := func(s roster.Service) bool { return domainOf(s) != domain }
 	st := c.statusOf(slices.DeleteFunc(slices.Clone(c.node.Roster.Services), isOfAnother))
 	return c.withMail(c.withDue(c.withNotices(st)))
 }

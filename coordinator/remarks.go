@@ -12,6 +12,7 @@ import (
 	"sync"
 	"time"
 	"unicode"
+	"unicode/utf8"
 
 	"mailquorum/coordinator/records/store"
 	"mailquorum/coordinator/records/terms"
@@ -25,7 +26,7 @@ import (
 const (
 	maxAuthor        = 100  // bytes
 	maxProviderName  = 253  // bytes, as a host name
-	maxRemarkText    = 2000 // bytes
+	maxRemarkText    = 2000 // characters
 	maxSilenceLength = 7 * 24 * time.Hour
 	maxClockSkew     = 5 * time.Minute
 	maxBeforeOnset   = 24 * time.Hour       // a provider may acknowledge before we notice
@@ -53,6 +54,7 @@ type remarks struct {
 	*Config
 	notifier *notifier
 
+	adding   sync.Mutex // lets AddRemark see that a request is a repeat, even of one that is under way
 	entering sync.Mutex // lets publishWindow take one window at a time
 
 	mu     sync.Mutex
@@ -116,11 +118,18 @@ func (rs *remarks) endSilencesOfRemovedHosts() {
 // AddRemark saves a person's remark and sends it to the other coordinators. It returns the
 // remark with its ID and times filled in. The error is api.ErrInvalid, api.ErrNotFound, or
 // api.ErrNotSaved, in which case the remark still takes effect. For a silence or maintenance that
-// exists already, it returns the existing one.
+// exists already, and for a FormID that it has seen, it returns the existing one.
 func (c *Coordinator) AddRemark(r api.Remark) (api.Remark, error) {
+	c.remarks.adding.Lock()
+	defer c.remarks.adding.Unlock()
+
 	now := time.Now().UTC().Truncate(time.Second)
-	r.ID = strings.ToLower(rand.Text())
+	r.ID, r.FormID = cmp.Or(r.FormID, strings.ToLower(rand.Text())), ""
 	r.Made = now
+	r.AreNamesChecked, r.IsWithheld = r.AreNamesChecked && r.IsPublicText(), false
+	if c.cfg.Store.HasRemark(r.ID) {
+		return c.remarks.answerRepeat(r)
+	}
 
 	if r.Kind == api.Acknowledged {
 		return c.acknowledge(r)
@@ -132,6 +141,12 @@ func (c *Coordinator) AddRemark(r api.Remark) (api.Remark, error) {
 		r.From = now
 	}
 	r.Services = expandNames(c.node.Roster, r.Services)
+	if r.IsPublicText() {
+		var err error
+		if r, err = c.addressText(r); err != nil {
+			return r, err
+		}
+	}
 	if r.Kind == api.Responsible {
 		provider, err := c.resolveProvider(r.Incident, r.Provider)
 		if err != nil {
@@ -149,6 +164,17 @@ func (c *Coordinator) AddRemark(r api.Remark) (api.Remark, error) {
 		return c.remarks.publishWindow(r)
 	}
 	return r, c.remarks.publishRemark(r)
+}
+
+// answerRepeat returns what a form did when it was first sent. It does not confirm what has been ended since.
+func (rs *remarks) answerRepeat(r api.Remark) (api.Remark, error) {
+	if rs.hasEnded(r.ID) {
+		return r, fmt.Errorf("%w: this form was sent before, and its %s has been ended since. "+
+			"Send it again for a new one", api.ErrInvalid, r.Kind)
+	}
+
+	all := rs.Store.ListRemarks()
+	return all[slices.IndexFunc(all, func(first store.Remark) bool { return first.ID == r.ID })].Remark, nil
 }
 
 // expandNames replaces each domain among the names by its services, and each provider by the services whose mail
@@ -175,8 +201,7 @@ func (rs *remarks) publishRemark(r api.Remark) error {
 		return nil
 	}
 
-	body, err := rs.encodeRemark(r)
-	if err != nil {
+	if _, err := rs.encodeRemark(r); err != nil {
 		return fmt.Errorf("%w: %w", api.ErrInvalid, err)
 	}
 	now := time.Now()
@@ -184,30 +209,50 @@ func (rs *remarks) publishRemark(r api.Remark) error {
 		return err
 	}
 
-	signed := store.Remark{Remark: r, Signer: rs.Node.Name, Raw: rs.Node.Seal(wire.KindRemark, body)}
-	if _, err := wire.NewRetained(rs.Node.Roster, wire.Envelope{
-		Kind: wire.KindRemark,
-		Node: signed.Signer,
-		Body: body,
-	}, signed.Raw); err != nil {
-		return fmt.Errorf("%w: this is too large for the other hosts: shorten the text, or name fewer domains at once",
-			api.ErrInvalid)
-	}
-	if err := rs.takeQuota(now, signed); err != nil {
-		return err
+	var parts []store.Remark
+	for _, part := range rs.splitRemark(r) {
+		signed, err := rs.signRemark(part)
+		if err == nil {
+			err = rs.takeQuota(now, signed)
+		}
+		if err != nil {
+			return err
+		}
+		parts = append(parts, signed)
 	}
 
-	if err = rs.Store.Commit(store.Change{Remark: &signed}); err != nil {
-		err = fmt.Errorf("%w: %w", api.ErrNotSaved, err)
+	var notSaved error
+	for _, signed := range parts {
+		if err := rs.Store.Commit(store.Change{Remark: &signed}); err != nil {
+			notSaved = fmt.Errorf("%w: %w", api.ErrNotSaved, err)
+		}
+		gossipSigned(rs.Node, signed.Raw)
 	}
 	rs.Node.Log.Info("remark added",
 		"kind", r.Kind, "author", r.Author, "incident", r.Incident, "services", r.ServiceNames(), "until", r.Until)
 
-	gossipSigned(rs.Node, signed.Raw)
 	rs.notifier.announceSilences(now)
 	wait.Signal(rs.notifier.drillAdded)
-	return err
+	return notSaved
 }
+
+// signRemark returns api.ErrInvalid if the other hosts would not accept the result.
+func (rs *remarks) signRemark(r api.Remark) (store.Remark, error) {
+	body, err := rs.encodeRemark(r)
+	if err != nil {
+		return store.Remark{}, fmt.Errorf("%w: %w", api.ErrInvalid, err)
+	}
+
+	signed := store.Remark{Remark: r, Signer: rs.Node.Name, Raw: rs.Node.Seal(wire.KindRemark, body)}
+	envelope := wire.Envelope{Kind: wire.KindRemark, Node: signed.Signer, Body: body}
+	if _, err := wire.NewRetained(rs.Node.Roster, envelope, signed.Raw); err != nil {
+		return signed, fmt.Errorf("%w: this is too large for the other hosts: shorten the text, or name fewer domains at once",
+			api.ErrInvalid)
+	}
+	return signed, nil
+}
+
+var errEmptyUpdate = errors.New("an update needs a text, and the incident that it is about")
 
 // encodeRemark returns a remark as JSON, or an error if its fields are invalid. Sender and receiver both call it, so it
 // must not depend on the configuration, which they may run in different versions.
@@ -215,8 +260,8 @@ func (rs *remarks) encodeRemark(r api.Remark) ([]byte, error) {
 	switch {
 	case r.Author == "" || len(r.Author) > maxAuthor:
 		return nil, fmt.Errorf("expected an author of at most %d bytes", maxAuthor)
-	case len(r.Text) > maxRemarkText:
-		return nil, fmt.Errorf("text: expected at most %d bytes", maxRemarkText)
+	case utf8.RuneCountInString(r.Text) > maxRemarkText:
+		return nil, fmt.Errorf("the text has %d characters, and the limit is %d", utf8.RuneCountInString(r.Text), maxRemarkText)
 	case len(r.Provider) > maxProviderName || len(r.ProviderKind) > maxProviderName:
 		return nil, fmt.Errorf("provider: expected at most %d bytes", maxProviderName)
 	case len(r.ID) > 64 || !roster.ValidName(r.ID) || r.Made.IsZero():
@@ -237,7 +282,7 @@ func (rs *remarks) encodeRemark(r api.Remark) ([]byte, error) {
 		}
 	case api.Update:
 		if lacksIncident || r.Text == "" && r.Of == "" {
-			return nil, errors.New("an update needs a text, and the incident that it is about")
+			return nil, errEmptyUpdate
 		}
 	case api.Announcement:
 		if strings.TrimSpace(r.Text) == "" {
@@ -308,7 +353,7 @@ func (rs *remarks) checkTarget(now time.Time, r api.Remark) error {
 	if r.Kind == api.ProviderConfirmed && r.Withdraws && in.ProviderConfirmed.IsZero() {
 		return fmt.Errorf("%w: no confirmation of the provider is recorded for this incident", api.ErrInvalid)
 	}
-	if err := cmp.Or(rs.checkUpdate(r, in), checkFalseAlarm(r, in)); err != nil {
+	if err := checkFalseAlarm(r, in); err != nil {
 		return err
 	}
 

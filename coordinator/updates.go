@@ -3,22 +3,23 @@ package coordinator
 import (
 	"fmt"
 	"slices"
-	"time"
 
 	"mailquorum/coordinator/records/store"
 	"mailquorum/internal/api"
 )
 
 // Updates returns the public updates that are not withdrawn, oldest first.
-func (c *Coordinator) Updates() []api.Remark {
-	return slices.DeleteFunc(correctUpdates(c.cfg.Store.ListRemarks()), func(r api.Remark) bool { return r.Text == "" })
+func (c *Coordinator) Updates() (updates []api.Remark) {
+	for _, r := range correctUpdates(c.cfg.Store.ListRemarks()) {
+		if r.Text != "" {
+			updates = append(updates, c.withReaders(r))
+		}
+	}
+	return updates
 }
 
-// PastDomains is records.Records.PastDomains.
-func (c *Coordinator) PastDomains() (names []string, since time.Time) { return c.records.PastDomains() }
-
 // correctUpdates takes remarks in the order in which they were made, and returns the updates. A corrected one has
-// Text, Author, Made and Of of its newest correction, whichever arrived first.
+// Text, Author, Made and Of of its newest correction, whichever arrived first. It keeps its readers.
 func correctUpdates(all []store.Remark) (updates []api.Remark) {
 	corrections := map[string]api.Remark{}
 	for _, r := range all {
@@ -27,38 +28,85 @@ func correctUpdates(all []store.Remark) (updates []api.Remark) {
 		case r.Of == "":
 			updates = append(updates, r.Remark)
 		default:
-			corrections[r.Of] = r.Remark
+			corrections[wholeID(r.Of)] = r.Remark
 		}
 	}
 
+	updates = joinParts(updates)
 	for i := range updates {
 		u := &updates[i]
 		if c, ok := corrections[u.ID]; ok {
 			u.Text = c.Text
+			u.AreNamesChecked = c.AreNamesChecked
 			u.Author = c.Author
 			u.Made = c.Made
-			u.Of = c.Of
+			u.Of = u.ID
 		}
 	}
 	return updates
 }
 
-// checkUpdate refuses an update that no public view would show. Other remarks pass.
-func (rs *remarks) checkUpdate(r api.Remark, in api.Incident) error {
-	if r.Kind != api.Update {
-		return nil
-	}
-	if !in.IsDelivery() {
-		return fmt.Errorf("%w: the public view shows only outages and delays", api.ErrInvalid)
-	}
-	if in.IsFalseAlarm() {
-		return fmt.Errorf("%w: the public view does not show this incident, because it is marked as a false alarm",
+// chooseUpdateServices returns the services for whose users an update is: those that it names, or else those that its
+// incident has affected so far. It refuses an update that no public view would show.
+func (c *Coordinator) chooseUpdateServices(r api.Remark) ([]string, error) {
+	in, ok := c.cfg.Store.Incident(r.Incident)
+	switch {
+	case r.Incident == "":
+		return nil, fmt.Errorf("%w: %w", api.ErrInvalid, errEmptyUpdate)
+	case !ok:
+		return nil, api.ErrNoIncident
+	case !in.IsDelivery():
+		return nil, fmt.Errorf("%w: the public view shows only outages and delays", api.ErrInvalid)
+	case in.IsFalseAlarm():
+		return nil, fmt.Errorf("%w: the public view does not show this incident, because it is marked as a false alarm",
 			api.ErrInvalid)
+	case r.Of != "":
+		return c.findCorrectedServices(r)
 	}
 
-	isCorrected := func(u api.Remark) bool { return u.ID == r.Of && u.Incident == in.ID }
-	if r.Of != "" && !slices.ContainsFunc(correctUpdates(rs.Store.ListRemarks()), isCorrected) {
-		return fmt.Errorf("%w: this incident has no update %q", api.ErrNotFound, r.Of)
+	var affected []string
+	for _, s := range c.Status().Services {
+		if s.IsAffectedBy(in) {
+			affected = append(affected, s.Name)
+		}
 	}
-	return nil
+
+	isAffected := setOf(c.domainsOf(affected))
+	named := c.domainsOf(r.Services)
+	switch {
+	case affected == nil:
+		return nil, fmt.Errorf("%w: no public view shows this incident, because its domains are no longer monitored",
+			api.ErrInvalid)
+	case len(r.Services) == 0:
+		return affected, nil
+	case named != nil && !slices.ContainsFunc(named, func(domain string) bool { return isAffected[domain] }):
+		return nil, fmt.Errorf("%w: this incident has not affected %s, so its users would not see the update. "+
+			"Make an announcement instead", api.ErrInvalid, api.Names(named))
+	}
+	return r.Services, nil
+}
+
+// findCorrectedServices returns the services of the update that r corrects.
+func (c *Coordinator) findCorrectedServices(r api.Remark) ([]string, error) {
+	updates := correctUpdates(c.cfg.Store.ListRemarks())
+	i := slices.IndexFunc(updates, func(u api.Remark) bool { return u.ID == r.Of && u.Incident == r.Incident })
+	if i < 0 {
+		return nil, fmt.Errorf("%w: this incident has no update %q", api.ErrNotFound, r.Of)
+	}
+
+	u := updates[i]
+	u.Text, u.AreNamesChecked = "", true // the old text no longer keeps anybody from reading it
+	u = c.withReaders(u)
+
+	readers := c.domainsOf(u.Services)
+	switch {
+	case r.Text == "":
+	case u.IsWithheld:
+		return nil, fmt.Errorf("%w: it is not known for whom this update was written, so nobody would read its "+
+			"correction. Publish a new one", api.ErrInvalid)
+	case len(r.Services) > 0 && !slices.Equal(c.domainsOf(r.Services), readers):
+		return nil, fmt.Errorf("%w: a correction is for the same readers as its update, which are the users of %s. "+
+			"To address others, withdraw the update and publish a new one", api.ErrInvalid, api.Names(readers))
+	}
+	return expandNames(c.node.Roster, readers), nil
 }

@@ -1,6 +1,7 @@
 package coordinator
 
 import (
+	"cmp"
 	"crypto/rand"
 	"errors"
 	"slices"
@@ -14,19 +15,19 @@ import (
 const sameEnd = time.Minute
 
 // publishWindow is publishRemark for a silence or maintenance, and returns the one that is then in force. The same
-// request twice makes one window. If it is repeated later to prolong a window, the new one takes the old one's place.
+// request twice makes one window. A window that changes the end of another takes its place: see isChangeOf.
 func (rs *remarks) publishWindow(r api.Remark) (api.Remark, error) {
 	rs.entering.Lock()
 	defer rs.entering.Unlock()
 
 	var replaced []string
 	for _, old := range rs.listSilences() {
+		isRepeat := isSameRequest(old.Remark, r) && old.IsActive(r.From) && r.Until.Sub(old.Until).Abs() < sameEnd
 		switch {
-		case old.IsFromFile() || !isSameRequest(old.Remark, r):
-		case r.From.Before(old.From) || !r.From.Before(old.Until): // it begins at another time
-		case r.Until.Sub(old.Until).Abs() < sameEnd && !rs.hasEnded(old.ID):
+		case old.IsFromFile():
+		case isRepeat && !rs.hasEnded(old.ID):
 			return old.Remark, nil
-		case r.Until.After(old.Until) && old.IsActive(r.Made) && r.IsActive(r.Made):
+		case isChangeOf(old.Remark, r):
 			replaced = append(replaced, old.ID)
 		}
 	}
@@ -42,6 +43,25 @@ func (rs *remarks) publishWindow(r api.Remark) (api.Remark, error) {
 		}
 	}
 	return r, err
+}
+
+// isChangeOf reports whether r is meant to give a window that is in force another end. Anybody can name the window, or
+// prolong it by the same request. A shorter silence of the same mail replaces only its author's own, so that a script's
+// few minutes do not cut short a person's hours.
+func isChangeOf(old, r api.Remark) bool {
+	switch {
+	case !old.IsActive(r.Made) || !r.IsActive(r.Made):
+		return false
+	case r.Of == old.ID:
+		return true
+	case r.From.Before(old.From):
+		return false
+	case r.Until.After(old.Until):
+		return isSameRequest(old, r)
+	}
+
+	r.Text = cmp.Or(r.Text, old.Text)
+	return r.Kind == api.Silence && r.Author == old.Author && isSameRequest(old, r)
 }
 
 // hasEnded reports whether somebody has ended a window early.

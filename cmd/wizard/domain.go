@@ -236,6 +236,10 @@ func writeDomainAdded(w *domainWizard) {
 		}
 	}
 
+	if list := w.draft.File.DescribePublicList(); list != "" {
+		fmt.Fprintln(out, list)
+	}
+
 	account := w.draft.File.Accounts[w.domain.Account]
 	if account.OAuth != nil && account.OAuth.Method == config.WithBrowser && !w.draft.File.IsAlone() {
 		fmt.Fprintf(out, "Each other host needs its own sign-in: mailquorum login %s\n", w.domain.Account)

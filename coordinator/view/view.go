@@ -25,15 +25,47 @@ func (r Reader) has(service string) bool {
 	return slices.ContainsFunc(r.Status.Services, func(s api.Service) bool { return s.Name == service })
 }
 
-// SelectRemarks returns the remarks that cover one of the reader's services, without the other services.
+// SelectRemarks returns the remarks that cover one of the reader's services, without the other services. It leaves out
+// those that are withheld.
 func (r Reader) SelectRemarks(all []api.Remark) (own []api.Remark) {
+	isOwn := map[string]bool{}
+	for _, s := range r.Status.Services {
+		isOwn[s.Name] = true
+	}
+
 	for _, remark := range all {
-		if len(remark.Services) == 0 || slices.ContainsFunc(remark.Services, r.has) {
-			remark.Services = filter(remark.Services, r.has)
+		isForAll := len(remark.Services) == 0
+		remark.Services = filter(remark.Services, func(service string) bool { return isOwn[service] })
+		if !remark.IsWithheld && (isForAll || len(remark.Services) > 0) {
 			own = append(own, remark)
 		}
 	}
 	return own
+}
+
+// FindFirstDomain returns a domain that an incident is known to have affected when an update was written at a time, or
+// "". That is its only domain, or the one whose outage opened it. The onset of any other tells nothing, since it is
+// dated back to the first failure.
+func FindFirstDomain(in api.Incident, at time.Time) string {
+	domainOf := func(service string) string {
+		domain, _ := in.DomainOfService(service)
+		return domain
+	}
+	if confirmed, affected := in.AffectedDomains(); affected == 1 {
+		return confirmed[0]
+	}
+	if len(in.Suspicions) == 0 || in.TroubleStart().After(at) {
+		return ""
+	}
+
+	first := in.Suspicions[0] // they are in the order in which the monitor noticed them
+	isRival := func(s api.Suspicion) bool {
+		return s.From.Before(first.From) && domainOf(s.Service) != domainOf(first.Service)
+	}
+	if first.From.After(at) || slices.ContainsFunc(in.Suspicions, isRival) {
+		return ""
+	}
+	return domainOf(first.Service)
 }
 
 // Public is all that the public pages learn of the incidents.

@@ -96,6 +96,8 @@ func (s *server) apiEndpoints() []endpoint {
 		path:   "/api/v1/remarks",
 		about: "Add a remark at all coordinators; needs the token, or a login, which then names the author. " +
 			"A domain among the services stands for all of its mail. A silence, maintenance or test alert needs from and until. " +
+			"An update or announcement keeps the readers that the answer's services stand for. " +
+			"If it names one customer to another, it needs names_checked. " +
 			"One of the kind alert_acknowledged needs an incident with an open alert",
 		body:   api.Remark{},
 		answer: api.Remark{},
@@ -209,8 +211,8 @@ func incidentsAfter(all []api.Incident, id string) []api.Incident {
 	return append([]api.Incident{}, all[i+1:]...)
 }
 
-// maxRemark limits the body of a remark, in bytes.
-const maxRemark = 16 << 10
+// maxRemark limits the body of a remark, in bytes. It has room for the longest text, and the services of 500 domains.
+const maxRemark = 256 << 10
 
 // postRemark needs a login or the token. With the token, the request names its author.
 func (s *server) postRemark(w http.ResponseWriter, r *http.Request) error {
@@ -227,7 +229,7 @@ func (s *server) postRemark(w http.ResponseWriter, r *http.Request) error {
 
 	body, err := io.ReadAll(http.MaxBytesReader(w, r.Body, maxRemark))
 	if _, isTooLong := errors.AsType[*http.MaxBytesError](err); isTooLong {
-		return fmt.Errorf("%w: the request is too large: shorten the text to well under %d bytes", api.ErrInvalid, maxRemark)
+		return fmt.Errorf("%w: the request is too large, with more than %d bytes: shorten the text", api.ErrInvalid, maxRemark)
 	}
 
 	var remark api.Remark

@@ -5,7 +5,6 @@ import (
 	"crypto/sha256"
 	"fmt"
 	"strings"
-	"time"
 
 	"mailquorum/coordinator/view"
 	"mailquorum/internal/api"
@@ -18,9 +17,6 @@ type audience struct {
 	about  map[string]ServiceInfo
 	domain string               // "": all
 	days   map[string][]api.Day // by service; may be nil
-
-	pastDomains []string // with knownSince, as from Source.PastDomains
-	knownSince  time.Time
 }
 
 // readAudience is the only way from the source to the public pages. The error is api.ErrNotFound.
@@ -33,9 +29,9 @@ func readAudience(source Source, opt Options, domain string) (audience, error) {
 	st.Incidents = nil
 
 	reader := newReader(source, st, domain)
+	st.Announcements = reader.SelectRemarks(st.Announcements)
 	a := audience{status: st, about: opt.Services, domain: domain, days: reader.Days}
 	a.Public = reader.ForPublic(source.Incidents(), source.Updates())
-	a.pastDomains, a.knownSince = source.PastDomains()
 	return a, nil
 }
 
@@ -43,9 +39,11 @@ func newReader(source Source, st api.Status, domain string) view.Reader {
 	return view.Reader{Domain: domain, Status: st, Days: source.Days(serviceNames(st.Services))}
 }
 
-// titleOfDomain returns a domain's or a single route's title, or else its name.
-func (a audience) titleOfDomain(d api.Domain) string {
-	info := a.about[d.Services[0].Name]
+func (a audience) titleOfDomain(d api.Domain) string { return titleOf(d, a.about) }
+
+// titleOf returns a domain's or a single route's title, or else its name.
+func titleOf(d api.Domain, about map[string]ServiceInfo) string {
+	info := about[d.Services[0].Name]
 	if d.Services[0].Path == nil {
 		return cmp.Or(info.Title, d.Name)
 	}

@@ -108,6 +108,9 @@ func newPublicMux(source Source, opt Options, caching string) *http.ServeMux {
 	}
 
 	mux := http.NewServeMux()
+	if opt.ByDomain {
+		s.addSignpost(mux)
+	}
 	for _, root := range roots {
 		mux.Handle(root+"/{$}", s.serveView(htmlType, writePage))
 		mux.Handle(root+"/feed.atom", s.serveView("application/atom+xml; charset=utf-8", writeFeed))
@@ -131,6 +134,31 @@ func newPublicMux(source Source, opt Options, caching string) *http.ServeMux {
 	return mux
 }
 
+// addSignpost serves, in place of the view of all domains, a page that says where each has its own.
+func (s *publicServer) addSignpost(mux *http.ServeMux) {
+	page := sync.OnceValue(func() *rendering {
+		return render(func(w io.Writer) error {
+			return templates().ExecuteTemplate(w, "signpost.tmpl", struct {
+				frame
+				URL, Help string
+			}{frame{Title: "Each domain has its own page", Tone: "none", Site: "Email status", Public: true},
+				strings.TrimSuffix(s.PublicURL, "/"), s.PublicHelp})
+		})
+	})
+	mux.HandleFunc("GET /{$}", func(w http.ResponseWriter, r *http.Request) { page().send(w, r, htmlType) })
+	mux.HandleFunc("GET /public.css", s.serveStyle)
+	mux.HandleFunc("GET /static/{file}", serveStatic)
+
+	for _, path := range []string{"/feed.atom", "/api/v2/"} {
+		mux.HandleFunc("GET "+path, func(w http.ResponseWriter, _ *http.Request) {
+			http.Error(w, "Each domain has its own feed and JSON, below /domains/NAME/.", http.StatusNotFound)
+		})
+	}
+}
+
+// domainOf returns the domain of a request's path, which people type in any case of letters.
+func domainOf(r *http.Request) string { return strings.ToLower(r.PathValue("domain")) }
+
 func writePage(w io.Writer, v publicView) error {
 	return templates().ExecuteTemplate(w, "public.tmpl", v)
 }
@@ -138,7 +166,7 @@ func writePage(w io.Writer, v publicView) error {
 func (s *publicServer) serveView(mediaType string, write func(io.Writer, publicView) error) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		s.serve(w, r, "", mediaType, s.views, func(w io.Writer) error {
-			v, err := newPublicView(s.source, s.Options, r.PathValue("domain"))
+			v, err := newPublicView(s.source, s.Options, domainOf(r))
 			if err != nil {
 				return err
 			}
@@ -172,7 +200,7 @@ func (s *publicServer) serveStyle(w http.ResponseWriter, r *http.Request) {
 
 // serveSLA serves the periods of last, this and next year, so that strangers can ask for only a few reports.
 func (s *publicServer) serveSLA(w http.ResponseWriter, r *http.Request) {
-	domain := r.PathValue("domain")
+	domain := domainOf(r)
 	period, err := api.ParsePeriod(r.PathValue("period"))
 	age := time.Now().Year() - period.Begin.Year()
 	if err != nil || age < -1 || age > 1 {
@@ -200,7 +228,7 @@ func (s *publicServer) serveSLA(w http.ResponseWriter, r *http.Request) {
 func (s *publicServer) serve(
 	w http.ResponseWriter, r *http.Request, variant, mediaType string, kind documentKind, write func(io.Writer) error,
 ) {
-	domain := r.PathValue("domain")
+	domain := domainOf(r)
 	if domain != "" && !s.hasDomain(domain) { // made-up names must not evict the documents
 		http.NotFound(w, r)
 		return

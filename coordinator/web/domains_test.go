@@ -74,8 +74,9 @@ func TestDomainSeesNothingOfAnother(t *testing.T) {
 	now := f.status.Now
 	id := f.status.Incidents[0].ID
 	f.updates = []api.Remark{
-		{ID: "a", Incident: id, At: now, Author: "annika", Text: "It hits mx.D1.test and d0.test. <b>"},
+		{ID: "a", Incident: id, At: now, Author: "annika", Text: "It hits everybody. <b>"},
 		{ID: "b", Incident: id, At: now, Services: []string{"d1.test-inbound"}, Text: "Only for the other"},
+		{ID: "c", Incident: id, At: now, IsWithheld: true, Text: "It hits d1.test and d0.test."},
 	}
 	f.status.Silences = []api.Remark{
 		{
@@ -90,7 +91,7 @@ func TestDomainSeesNothingOfAnother(t *testing.T) {
 	h := PublicHandler(f, opt)
 	wantTexts(t, "public pages of d0.test", readAll(t, h, "/domains/d0.test/"),
 		[]string{
-			"Incoming email is stuck", "Not known yet", "It hits another domain and d0.test. &lt;b&gt;",
+			"Incoming email is stuck", "Not known yet", "It hits everybody. &lt;b&gt;",
 			"<title>Maintenance: internal email of d0.test</title>",
 		},
 		"d1.test", "refused", "Only for", "Maintenance: outgoing", "a reason", "annika")
@@ -103,7 +104,7 @@ func TestPublicByDomainHasNoListOfDomains(t *testing.T) {
 	f, opt := twoCustomers()
 	opt.ByDomain = true
 	for path, want := range map[string]int{
-		"/": 404, "/feed.atom": 404, "/domains/": 404, "/domains/d2.test/": 404,
+		"/": 200, "/domains/D0.Test/": 200, "/static/style.css": 200, "/feed.atom": 404, "/domains/": 404, "/domains/d2.test/": 404,
 		"/domains/d0.test": 303, "/domains/d0.test/": 200, "/domains/d0.test/static/style.css": 200,
 		"/api/v2/components.json": 404, "/domains/d0.test/api/v2/components.json": 200,
 		"/api/v2/status.json": 404, "/api/v2/summary.json": 404, "/domains/d0.test/api/v2/status.json": 200,

@@ -39,7 +39,7 @@ func writeFeed(w io.Writer, v publicView) error {
 			if !u.Corrected.IsZero() {
 				u.Text += " (corrected at " + format(u.Corrected) + ")"
 			}
-			content += "<p>" + format(u.At) + ": " + html.EscapeString(u.Text) + "</p>"
+			content += "<p>" + format(u.At) + ": " + html.EscapeString(u.body()) + "</p>"
 		}
 		feed.Add(&feeds.Item{
 			Id:      id + ":" + in.ID,

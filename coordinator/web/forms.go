@@ -2,13 +2,12 @@ package web
 
 import (
 	"context"
+	"crypto/rand"
 	"errors"
-	"fmt"
 	"net/http"
 	"net/url"
 	"slices"
 	"strings"
-	"time"
 
 	"mailquorum/internal/api"
 	"mailquorum/internal/roster"
@@ -40,6 +39,7 @@ type actPage struct {
 	LoginURL string        // as in Options
 
 	Domain    string   // that the link was about, or the only one; may be empty
+	Token     string   // tells the forms of this page from those of any other: see formID
 	Coverages []choice // what a silence or maintenance can be for
 	Pauses    []openRemark
 
@@ -48,12 +48,15 @@ type actPage struct {
 
 	// These are for the public updates of the incident.
 	Draft       string
-	Readerships []choice // the affected domains
-	Updates     []api.Remark
+	Readerships []choice // all affected domains, and each of them
+	Affected    []string // their labels
+	Updates     []openRemark
 
 	// After a refusal, these are the reason and what the person had typed.
-	Refusal string
-	Form    url.Values
+	Refusal     string
+	Form        url.Values
+	CanConfirm  bool // the text names a customer, which the person may insist on
+	HasLostForm bool // the page no longer offers the refused form
 }
 
 // choice is an option of a list.
@@ -62,15 +65,17 @@ type choice struct {
 	IsChosen     bool
 }
 
-// openRemark is an announcement, silence or maintenance that a person can end.
+// openRemark is an announcement, silence or maintenance that a person can end, or an update that they can correct.
 type openRemark struct {
 	api.Remark
-	Coverage string
+	Coverage string // the mail that it is about, or the domains whose users read it
 }
 
 // decisionForm lets a person name the provider that is responsible for an incident.
 type decisionForm struct {
 	Action    string
+	Token     string // as in actPage
+	IsRefused bool
 	Providers []choice
 	IsDecided bool
 	Reason    string // as typed
@@ -87,7 +92,7 @@ func (s *server) newDecisionForm(root string, in api.Incident) *decisionForm {
 		return nil
 	}
 
-	form := &decisionForm{Action: root + "act/" + in.ID, Providers: listProviders(candidates)}
+	form := &decisionForm{Action: root + "act/" + in.ID, Token: rand.Text(), Providers: listProviders(candidates)}
 	if in.Decision != nil && in.Decision.Provider != "" {
 		form.IsDecided = true
 		choose(form.Providers, in.Decision.NamedProvider().Handle())
@@ -142,9 +147,37 @@ func choose(list []choice, value string) {
 	}
 }
 
+// chooseAgain selects what a refused form has sent, even if the list no longer offers it. Otherwise the next click would
+// address others.
+func chooseAgain(list []choice, value string) []choice {
+	if !slices.ContainsFunc(list, func(c choice) bool { return c.Value == value }) {
+		list = append(list, choice{Value: value, Label: api.Names(strings.Fields(value))})
+	}
+	choose(list, value)
+	return list
+}
+
+// formStart is what the template needs to begin one of the page's forms.
+type formStart struct {
+	ID, Action, Token string
+	Of                string // the remark that it is about
+	IsRefused         bool
+}
+
+// Start returns the start of a form with an element's ID, for a kind of remark. of may be "".
+func (p actPage) Start(id, kind, of string) formStart {
+	// The action has no fragment, so that the answer to a refused form is shown from its top.
+	return formStart{ID: id, Action: "?" + p.query, Token: p.Token, Of: of, IsRefused: p.IsRefused(kind, of)}
+}
+
+// IsRefused reports whether the form of that kind, and about that remark, was just refused.
+func (p actPage) IsRefused(kind, of string) bool {
+	return p.Form.Get("kind") == kind && p.Form.Get("of") == of
+}
+
 // Typed returns what a field of the form of that kind held when it was refused.
 func (p actPage) Typed(kind, field string) string {
-	if p.Form.Get("kind") != kind {
+	if !p.IsRefused(kind, "") {
 		return ""
 	}
 	return p.Form.Get(field)
@@ -152,40 +185,37 @@ func (p actPage) Typed(kind, field string) string {
 
 func (s *server) newActPage(r *http.Request) (actPage, error) {
 	st := s.source.Overview()
-	p := actPage{Status: st, frame: newFrame(r, st), LoginURL: s.LoginURL}
+	p := actPage{Status: st, frame: s.newFrame(r, st), LoginURL: s.LoginURL, Token: rand.Text()}
 	p.Title = "Silence, maintenance and announcements"
 	p.Tone = "none"
+
 	domains := st.Domains()
+	for _, d := range domains {
+		if len(domains) == 1 || d.Name == p.PageDomain {
+			p.Domain = d.Name
+		}
+	}
 
 	if id := r.PathValue("id"); id != "" {
 		in, ok := s.source.Incident(id)
 		if !ok {
 			return p, api.ErrNoIncident
 		}
-		p.Incident = &in
-		p.Answer = s.answerIncident(p.frame, st, in)
-		p.Draft = draftUpdate(st, in)
-		p.Decision = s.newDecisionForm(p.Root, in)
-		p.Readerships = listReaderships(domains, in)
-		p.Updates = updatesOf(in, s.source.Updates())
-		p.Title = p.Answer.Headline
-		p.Tone = p.Answer.Tone
+		s.addIncidentForms(&p, in, domains)
 	}
 
 	p.Coverages = listCoverages(domains, p.Incident)
-	p.Domains = listCoverages(domains, nil)[:len(domains)+1] // without the single directions
-	for _, d := range domains {
-		if len(domains) == 1 || d.Name == r.URL.Query().Get("domain") {
-			p.Domain = d.Name
-		}
+	p.Domains = s.listDomainChoices(domains)
+	if len(domains) > 1 {
+		p.Domains = append(p.Domains, choice{Label: "All " + wording.Count(len(domains), "domain")})
 	}
-	if domain := r.URL.Query().Get("domain"); domain != "" {
-		choose(p.Domains, domain)
-		choose(p.Coverages, domain)
+	if p.PageDomain != "" {
+		choose(p.Domains, p.PageDomain)
+		choose(p.Coverages, p.PageDomain)
 	}
 
 	for _, a := range st.Announcements {
-		p.Announcements = append(p.Announcements, openRemark{a, wording.NameCoverage(domains, a)})
+		p.Announcements = append(p.Announcements, openRemark{a, wording.NameReaders(domains, a)})
 	}
 	for _, q := range st.Silences {
 		if !q.IsFromFile() {
@@ -195,32 +225,73 @@ func (s *server) newActPage(r *http.Request) (actPage, error) {
 	return p, nil
 }
 
-// listReaderships returns the domains that an incident has affected, each with those of its services.
-func listReaderships(domains []api.Domain, in api.Incident) (list []choice) {
-	for _, d := range domains {
-		affected := slices.DeleteFunc(slices.Clone(d.Services), func(s api.Service) bool { return !s.IsAffectedBy(in) })
-		if len(affected) > 0 {
-			list = append(list, choice{Value: strings.Join(serviceNames(affected), " "), Label: d.Name})
-		}
+func (s *server) addIncidentForms(p *actPage, in api.Incident, domains []api.Domain) {
+	p.Incident = &in
+	p.Answer = s.answerIncident(p.frame, p.Status, in)
+	p.Title = p.Answer.Headline
+	p.Tone = p.Answer.Tone
+	p.Draft = draftUpdate(p.Status, in)
+	p.Decision = s.newDecisionForm(p.Root, in)
+	for _, u := range updatesOf(in, s.source.Updates()) {
+		p.Updates = append(p.Updates, openRemark{u, wording.NameReaders(domains, u)})
 	}
+
+	isSpared := func(d api.Domain) bool {
+		return !slices.ContainsFunc(d.Services, func(s api.Service) bool { return s.IsAffectedBy(in) })
+	}
+	p.Readerships = s.listDomainChoices(slices.DeleteFunc(slices.Clone(domains), isSpared))
+
+	// The form names each domain, so that the text is for those that the person saw, even if the incident spreads meanwhile.
+	var all []string
+	for _, c := range p.Readerships {
+		all, p.Affected = append(all, c.Value), append(p.Affected, c.Label)
+	}
+	if len(all) > 1 {
+		label := "All " + wording.Count(len(all), "affected domain")
+		p.Readerships = slices.Insert(p.Readerships, 0, choice{Value: strings.Join(all, " "), Label: label})
+	}
+	if p.PageDomain != "" {
+		p.Readerships = chooseAgain(p.Readerships, p.PageDomain)
+	}
+}
+
+// listDomainChoices offers some domains in the order of their names.
+func (s *server) listDomainChoices(domains []api.Domain) (list []choice) {
+	for _, d := range domains {
+		c := choice{Value: d.Name, Label: d.Name}
+		if title := titleOf(d, s.Services); title != d.Name {
+			c.Label += " (" + title + ")"
+		}
+		list = append(list, c)
+	}
+	slices.SortFunc(list, func(a, b choice) int { return strings.Compare(a.Value, b.Value) })
 	return list
 }
 
 // refuse shows why a form was not taken, and keeps what the person had entered.
 func (p *actPage) refuse(form url.Values, err error) {
 	p.Refusal = strings.TrimPrefix(err.Error(), api.ErrInvalid.Error()+": ")
+	p.Refusal = strings.TrimSuffix(strings.TrimPrefix(p.Refusal, api.ErrNotFound.Error()+": "), ".") + "."
 	p.Form = form
+	p.CanConfirm = errors.Is(err, api.ErrNamesCustomer)
 
+	isMeant := func(r openRemark) bool { return r.ID == form.Get("of") }
 	switch kind := form.Get("kind"); {
+	case form.Get("of") != "":
+		p.HasLostForm = !slices.ContainsFunc(slices.Concat(p.Updates, p.Pauses), isMeant)
 	case kind == api.Silence, kind == api.Maintenance:
-		choose(p.Coverages, form.Get("services"))
+		p.Coverages = chooseAgain(p.Coverages, form.Get("services"))
 	case kind == api.Announcement:
-		choose(p.Domains, form.Get("services"))
-	case kind == api.Update:
-		choose(p.Readerships, form.Get("services"))
+		p.Domains = chooseAgain(p.Domains, form.Get("services"))
+	case kind == api.Update && form.Get("services") != "":
+		p.Readerships = chooseAgain(p.Readerships, form.Get("services"))
 	case kind == api.Responsible && p.Decision != nil:
 		choose(p.Decision.Providers, form.Get("provider"))
-		p.Decision.Reason = form.Get("text")
+		p.Decision.Reason, p.Decision.IsRefused = form.Get("text"), true
+	case kind == api.Acknowledged:
+		p.HasLostForm = !p.Answer.CanAcknowledge
+	case kind == api.FalseAlarm:
+		p.HasLostForm = p.Incident == nil || p.Incident.Closed.IsZero() || p.Incident.IsFalseAlarm()
 	}
 }
 
@@ -230,76 +301,4 @@ func (s *server) showForms(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	return renderTemplate(w, http.StatusOK, "act.tmpl", p)
-}
-
-// postForm adds the remark of a form, and leads to the page that confirms it. Handler has refused requests
-// from other sites.
-func (s *server) postForm(w http.ResponseWriter, r *http.Request) error {
-	p, err := s.newActPage(r)
-	if err != nil {
-		return err
-	}
-	if p.User == "" || s.Write.Remark == nil {
-		return renderTemplate(w, http.StatusForbidden, "act.tmpl", p)
-	}
-
-	r.Body = http.MaxBytesReader(w, r.Body, maxRemark)
-	if err := r.ParseForm(); err != nil {
-		return fmt.Errorf("%w: reading the form: %w", api.ErrInvalid, err)
-	}
-
-	remark, err := parseRemark(r.PostForm, r.PathValue("id"), p.Now)
-	if err == nil {
-		remark.Author = p.User
-		remark, err = s.Write.Remark(remark)
-	}
-
-	outcome := wording.FormOutcome(remark)
-	switch {
-	case errors.Is(err, api.ErrInvalid), errors.Is(err, api.ErrNotFound):
-		p.refuse(r.PostForm, err)
-		return renderTemplate(w, http.StatusBadRequest, "act.tmpl", p)
-	case errors.Is(err, api.ErrNotSaved):
-		outcome = wording.NotSaved
-	case err != nil:
-		return err
-	}
-
-	next := p.Root
-	if remark.Incident != "" {
-		next += "incidents/" + remark.Incident
-	}
-	redirect(w, next+"?"+url.Values{"done": {outcome}, "id": {remark.ID}}.Encode())
-	return nil
-}
-
-// parseRemark reads a form of the page of an incident, which may be "". The coordinator checks the result.
-func parseRemark(form url.Values, incident string, now time.Time) (r api.Remark, err error) {
-	r.Kind = form.Get("kind")
-	r.Text = strings.TrimSpace(strings.ReplaceAll(form.Get("text"), "\r\n", "\n"))
-
-	switch r.Kind {
-	case api.Silence, api.Maintenance:
-		r.Services = strings.Fields(form.Get("services"))
-		r.From, r.Until, err = api.ParseSpan(form.Get("from"), form.Get("until"), form.Get("for"), now)
-	case api.Announcement:
-		r.Services = strings.Fields(form.Get("services"))
-	case api.Update:
-		r.Incident = incident
-		r.Of = form.Get("of")
-		r.Services = strings.Fields(form.Get("services"))
-	case api.Responsible:
-		r.Incident = incident
-		r.Provider = form.Get("provider")
-	case api.FalseAlarm:
-		r.Incident = incident
-		r.Withdraws = form.Has("withdraws")
-	case api.End:
-		r.Of = form.Get("of")
-	default:
-		r.Incident = incident
-		r.Withdraws = form.Has("withdraws")
-		r.At, err = api.ParsePast(form.Get("at"), now)
-	}
-	return r, err
 }

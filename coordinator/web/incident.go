@@ -49,7 +49,7 @@ func (s *server) showIncident(w http.ResponseWriter, r *http.Request) error {
 		return api.ErrNoIncident
 	}
 
-	p := incidentPage{frame: newFrame(r, st), Report: api.Report{Incident: in}}
+	p := incidentPage{frame: s.newFrame(r, st), Report: api.Report{Incident: in}}
 	if s.Reports != nil {
 		p.Report, p.Listed = s.Reports.ListMail(in)
 	}

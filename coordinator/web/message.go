@@ -69,7 +69,7 @@ func (s *server) showMessage(w http.ResponseWriter, r *http.Request) error {
 
 	service := api.Service{Name: m.Service, Path: m.Path}
 	st := s.source.DomainOverview(service.Domain())
-	p := messagePage{frame: newFrame(r, st), Message: m, Origin: describeOrigin(service, m, st.Now)}
+	p := messagePage{frame: s.newFrame(r, st), Message: m, Origin: describeOrigin(service, m, st.Now)}
 	p.Waterfall = drawWaterfall(m, st.Now)
 	p.Tone, p.Title, p.Reason = explainFate(m, p.Waterfall)
 	if m.Fate == api.FateAwaited || m.Fate == api.FateMissing {

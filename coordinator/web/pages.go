@@ -21,12 +21,14 @@ type frame struct {
 	Title, Tone string    // for the browser's tab
 	Site        string    // heads each page
 	Done        string    // what the form that led here has done
+	DoneID      string    // of the silence or maintenance that it has made
 	Now         time.Time // in the monitor's time zone
 	Refresh     int       // seconds; 0: never
 	Public      bool
 	Buttons     []Button
 	Root        string // precedes each link: see rootOf
 	User        string // who is logged in; "": nobody
+	PageDomain  string // from whose page the reader comes, and whom the forms then address; may be empty
 
 	HistoryProblem string // see Options
 
@@ -38,10 +40,36 @@ type frame struct {
 func (f frame) Reload() string { return "30; url=?" + f.query }
 
 // newFrame returns the frame of a private page, without its title.
-func newFrame(r *http.Request, st api.Status) frame {
-	f := frame{Site: "mailquorum", Now: st.Now, Root: rootOf(r), User: userOf(r), Done: confirmForm(r, st)}
+func (s *server) newFrame(r *http.Request, st api.Status) frame {
+	f := frame{Site: "mailquorum", Now: st.Now, Root: rootOf(r), User: userOf(r), Done: s.confirmForm(r, st)}
 	f.query = r.URL.Query().Encode()
+	f.PageDomain = strings.ToLower(r.URL.Query().Get("domain"))
 	return f
+}
+
+// publicLink is where the users of some domains can follow their email.
+type publicLink struct {
+	Href      string // "": each domain has its own
+	Pattern   string // of those addresses
+	IsPreview bool   // Href is on this port, because http.public_url is not set
+}
+
+// linkPublicView returns the view of a domain, or for "" that of all.
+func (s *server) linkPublicView(root, domain string) publicLink {
+	link := publicLink{Href: strings.TrimSuffix(s.PublicURL, "/") + "/", IsPreview: s.PublicURL == ""}
+	if link.IsPreview {
+		link.Href = root + "public/"
+	}
+
+	switch {
+	case domain != "":
+		link.Href += "domains/" + domain + "/"
+	case s.ByDomain && link.IsPreview:
+		link.Href = ""
+	case s.ByDomain:
+		link.Href, link.Pattern = "", link.Href+"domains/NAME/"
+	}
+	return link
 }
 
 // answer is a panel at the top of a page, which says in a sentence how mail is doing.
@@ -50,19 +78,22 @@ type answer struct {
 	Blind                  bool
 
 	// The rest is set for an incident.
-	Incident  *api.Incident
-	IsBrief   bool // its facts and advice are folded away, which leaves the first screen to the domains
-	Now       time.Time
-	Root      string
-	IsAtPager bool      // some pager has accepted its alert, and has not reported an acknowledgement
-	Silenced  time.Time // until when a silence or maintenance covers all its services; zero: none does
-	Where     string    // the mail stops, if the headline does not say that
-	Affected  string    // the domains
-	Users     []string
-	Contacts  []contact // one of them is at fault; call the first one first
-	QueueID   string    // of a mail that the provider holds
-	Links     []notify.Link
-	Waiting   []string // says which destinations do not accept its alert
+	Incident   *api.Incident
+	IsBrief    bool // its facts and advice are folded away, which leaves the first screen to the domains
+	Now        time.Time
+	Root       string
+	PageDomain string    // as in frame
+	IsAtPager  bool      // some pager has accepted its alert, and has not reported an acknowledgement
+	Silenced   time.Time // until when a silence or maintenance covers all its services; zero: none does
+	SilenceID  string    // of that, if a form can end it
+	Where      string    // the mail stops, if the headline does not say that
+	Affected   string    // the domains
+	Users      []string
+	Contacts   []contact // one of them is at fault; call the first one first
+	QueueID    string    // of a mail that the provider holds
+	Links      []notify.Link
+	Public     publicLink
+	Waiting    []string // says which destinations do not accept its alert
 
 	// These are set on the page of one of several affected domains. If that has had no test message, it has no
 	// documents of its own, and Domain is "".
@@ -95,15 +126,12 @@ func readOverview(source Source, domain string) (api.Status, error) {
 	return st, nil
 }
 
-// confirmForm says what the form that led to a page has done. It returns "" if none did.
-func confirmForm(r *http.Request, st api.Status) string {
-	text := wording.Confirmations[r.URL.Query().Get("done")]
-	for _, q := range st.Silences {
-		if text != "" && q.ID == r.URL.Query().Get("id") {
-			text += " " + describePause(st.Domains(), q, st.Now)
-		}
+// endableID returns the ID of a silence or maintenance, or "" if only an edit of the file can end it.
+func endableID(q api.Remark) string {
+	if q.IsFromFile() {
+		return ""
 	}
-	return text
+	return q.ID
 }
 
 func describePause(domains []api.Domain, q api.Remark, now time.Time) string {
@@ -173,19 +201,25 @@ func answerState(st api.Status, domains []api.Domain) answer {
 func (s *server) answerIncident(f frame, st api.Status, in api.Incident) answer {
 	domains := st.Domains()
 	a := answer{
-		Tone:     incidentTone(in),
-		Headline: wording.Headline(in),
-		Incident: &in,
-		Now:      st.Now,
-		Root:     f.Root,
-		Affected: wording.AffectedDomains(domains, in),
-		Contacts: s.listContacts(in),
-		Links:    s.source.IncidentLinks(in),
+		Tone:       incidentTone(in),
+		Headline:   wording.Headline(in),
+		Incident:   &in,
+		Now:        st.Now,
+		Root:       f.Root,
+		PageDomain: f.PageDomain,
+		Affected:   wording.AffectedDomains(domains, in),
+		Contacts:   s.listContacts(in),
+		Links:      s.source.IncidentLinks(in),
 	}
+	a.Public = s.linkPublicView(f.Root, f.PageDomain)
+	if confirmed, affected := in.AffectedDomains(); affected == 1 && s.ByDomain {
+		a.Public = s.linkPublicView(f.Root, confirmed[0])
+	}
+
 	for _, q := range st.Silences {
 		isUncovered := func(service string) bool { return !q.Covers(service) }
 		if q.IsActive(st.Now) && !slices.ContainsFunc(in.Services, isUncovered) && q.Until.After(a.Silenced) {
-			a.Silenced = q.Until
+			a.Silenced, a.SilenceID = q.Until, endableID(q)
 		}
 	}
 	s.addAlerts(&a, st, in)

@@ -39,7 +39,7 @@ func (s *server) showRunbook(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 
-	p := runbookPage{frame: newFrame(r, s.source.Overview()), Text: text}
+	p := runbookPage{frame: s.newFrame(r, s.source.Overview()), Text: text}
 	p.Title = "Runbook"
 	p.Tone = "none"
 	return renderTemplate(w, http.StatusOK, "runbook.tmpl", p)

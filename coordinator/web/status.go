@@ -15,15 +15,19 @@ type statusPage struct {
 	frame
 	Status        api.Status
 	Answers       []answer
-	Announcements []string
-	Pauses        []string      // the silences and maintenance
+	Announcements []callout
+	Pauses        []callout     // the silences and maintenance
 	Overview      *overviewPart // if the page has several domains
 	Domain        *domainPart   // if the page has only one domain
+	PublicView    publicLink    // of that domain
 	Reporting     []string      // the nodes with a fresh report
 
 	MonitorProblem string
 	Acknowledgers  map[string]string // by incident
 }
+
+// callout tells of something that is in force. ID is that of the remark, if a form can end it.
+type callout struct{ Text, ID string }
 
 // IsAtTop reports whether an incident has one of the page's Answers.
 func (p statusPage) IsAtTop(id string) bool {
@@ -70,7 +74,7 @@ const maxDomainIncidents = 20
 
 // readStatus returns the status of all domains, or of the one that the query names. That has nothing of another.
 func (s *server) readStatus(r *http.Request) (api.Status, error) {
-	domain := r.FormValue("domain")
+	domain := strings.ToLower(r.FormValue("domain"))
 	st, err := readOverview(s.source, domain)
 	if err != nil || domain == "" {
 		return st, err
@@ -112,7 +116,7 @@ func (s *server) showStatus(w http.ResponseWriter, r *http.Request) error {
 	}
 
 	domains := st.Domains()
-	p := statusPage{frame: newFrame(r, st), Status: st}
+	p := statusPage{frame: s.newFrame(r, st), Status: st}
 	p.Answers = s.answerStatus(p.frame, st, domains)
 	p.Title = p.Answers[0].Headline
 	p.Tone = p.Answers[0].Tone
@@ -123,6 +127,7 @@ func (s *server) showStatus(w http.ResponseWriter, r *http.Request) error {
 
 	if len(domains) == 1 {
 		p.Domain = s.describeDomain(p.frame, st, domains[0], view)
+		p.PublicView = s.linkPublicView(p.Root, domains[0].Name)
 		if warnings := wording.DomainWarnings(domains[0]); !strings.Contains(p.Answers[0].Detail, warnings) {
 			p.Domain.Warnings = warnings
 		}
@@ -168,15 +173,19 @@ func (p *statusPage) addCallouts(r *http.Request, domains []api.Domain) {
 	p.MonitorProblem = wording.MonitorProblem(p.Status)
 	next, later := p.Status.NextSilences()
 	for _, q := range next {
-		if isConfirmed := p.Done != "" && q.ID == r.FormValue("id"); !isConfirmed {
-			p.Pauses = append(p.Pauses, describePause(domains, q, p.Now))
+		c := callout{Text: describePause(domains, q, p.Now), ID: endableID(q)}
+		if isConfirmed := p.Done != "" && q.ID == r.FormValue("id"); isConfirmed {
+			p.DoneID = c.ID
+		} else {
+			p.Pauses = append(p.Pauses, c)
 		}
 	}
 	if later > 0 {
-		p.Pauses = append(p.Pauses, "This page leaves out "+wording.Count(later, "later window")+".")
+		p.Pauses = append(p.Pauses, callout{Text: "This page leaves out " + wording.Count(later, "later window") + "."})
 	}
 	for _, r := range p.Status.Announcements {
-		p.Announcements = append(p.Announcements, wording.Announcement(domains, r, formatMinute(r.Made, p.Now)))
+		text := wording.Announcement(domains, r, formatMinute(r.Made, p.Now))
+		p.Announcements = append(p.Announcements, callout{Text: text, ID: r.ID})
 	}
 	for _, n := range p.Status.Nodes {
 		if n.Fresh {

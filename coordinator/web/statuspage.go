@@ -224,7 +224,7 @@ func (s *spSummary) newIncident(
 	for _, u := range updates {
 		at := inZone(u.At)
 		id := statuspageID(in.ID, cmp.Or(u.ID, u.Text+at.String()))
-		in.Updates = append(in.Updates, spUpdate{ID: id, Status: status, Body: u.Text, Created: at, Display: at})
+		in.Updates = append(in.Updates, spUpdate{ID: id, Status: status, Body: u.body(), Created: at, Display: at})
 	}
 	return in
 }

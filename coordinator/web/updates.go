@@ -1,9 +1,7 @@
 package web
 
 import (
-	"regexp"
 	"slices"
-	"strings"
 	"time"
 
 	"mailquorum/internal/api"
@@ -16,7 +14,10 @@ func updatesOf(in api.Incident, all []api.Remark) []api.Remark {
 }
 
 func (a audience) describeUpdate(r api.Remark) publicUpdate {
-	u := publicUpdate{ID: r.ID, At: r.At, Text: a.hideOtherDomains(r)}
+	u := publicUpdate{ID: r.ID, At: r.At, Text: r.Text}
+	if a.domain == "" {
+		u.For, _ = a.nameReaders(r, a.status.Domains())
+	}
 	if r.Of != "" {
 		u.Corrected = r.Made
 	}
@@ -63,59 +64,32 @@ type publicAnnouncement struct {
 // listAnnouncements returns those that are meant for one of the audience's domains.
 func (a audience) listAnnouncements(all []api.Remark, domains []api.Domain) (list []publicAnnouncement) {
 	for _, r := range all {
-		var readers, services []string
-		for _, d := range domains {
-			if slices.ContainsFunc(serviceNames(d.Services), r.Covers) {
-				readers = append(readers, a.titleOfDomain(d))
-				services = append(services, serviceNames(d.Services)...)
-			}
-		}
-		if readers == nil {
-			continue
-		}
-
-		p := publicAnnouncement{ID: r.ID, Title: "Announcement", Text: a.hideOtherDomains(r), Made: r.Made}
-		p.services = services
-		if len(readers) < len(domains) {
-			p.Title += " for " + wording.NameSome(readers, "domain")
+		readers, services := a.nameReaders(r, domains)
+		p := publicAnnouncement{ID: r.ID, Title: "Announcement", Text: r.Text, Made: r.Made, services: services}
+		if readers != "" {
+			p.Title += " for " + readers
 		}
 		list = append(list, p)
 	}
 	return list
 }
 
-var (
-	hostName       = regexp.MustCompile(`[\pL\d-]+(\.[\pL\d-]+)+`)
-	topLevelDomain = regexp.MustCompile(`\.\pL\pL`) // which "10.30" and "e.g" lack
-)
-
-// hideOtherDomains keeps a slip of the pen from showing one customer to another. An incident may also spread
-// to a domain after its update was written, and a customer that has left stays hidden. If the customers of a remark's
-// time are not known, as while the history cannot be read, any host name may be one.
-func (a audience) hideOtherDomains(r api.Remark) string {
-	if a.domain == "" {
-		return r.Text
+// nameReaders returns the titles of those domains for which a text was written, or "" if it is for all of them. It also
+// returns their services.
+func (a audience) nameReaders(r api.Remark, domains []api.Domain) (readers string, services []string) {
+	var titles []string
+	names := wording.ListReaders(domains, r)
+	for _, d := range domains {
+		if _, isReader := slices.BinarySearch(names, d.Name); isReader {
+			titles = append(titles, a.titleOfDomain(d))
+			services = append(services, serviceNames(d.Services)...)
+		}
 	}
 
-	domains := slices.Clone(a.pastDomains)
-	for _, info := range a.about {
-		domains = append(domains, info.DomainName)
+	if len(titles) == len(domains) {
+		return "", services
 	}
-
-	return hostName.ReplaceAllStringFunc(r.Text, func(host string) string {
-		longest := ""
-		for _, domain := range domains {
-			if len(domain) > len(longest) && strings.Contains("."+strings.ToLower(host), "."+domain) {
-				longest = domain
-			}
-		}
-
-		mayBeCustomer := r.Made.Before(a.knownSince) && topLevelDomain.MatchString(host)
-		if longest == "" && !mayBeCustomer || longest == a.domain {
-			return host
-		}
-		return "another domain"
-	})
+	return api.Names(titles), services
 }
 
 // draftUpdate words the facts of an incident for its users. It names no domain and no provider, so it suits

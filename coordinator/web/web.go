@@ -41,9 +41,6 @@ type Source interface {
 	Incident(id string) (api.Incident, bool)
 	Candidates(incident string) []roster.Provider // whom a person can make responsible for it
 
-	// PastDomains returns all domains that were monitored from some time on. Callers must not change the list.
-	PastDomains() (names []string, since time.Time)
-
 	// These have the test messages. Callers share their results. ok is false if the history has not answered yet.
 	Traffic(services []string, length time.Duration, until time.Time) (_ api.Traffic, ok bool) // a zero until is now
 	IncidentTraffic(api.Incident) (_ api.Traffic, ok bool)
@@ -76,7 +73,7 @@ type Options struct {
 	OwnServers map[string]string      // as in wording.Contacts; not public
 	Pagers     []string               // the destinations at which people may be able to acknowledge an alert
 	LoginURL   string                 // of the same pages with forms; "": this host has no login
-	PublicURL  string                 // of the public view, for links in its feed and summary
+	PublicURL  string                 // of the public view, for links in its feed and summary, and for users
 	PublicHelp string                 // one line for the readers of the public view
 	ByDomain   bool                   // PublicHandler has no view of all domains
 
@@ -91,6 +88,8 @@ type Options struct {
 
 	// Root is the path of the status page behind a proxy, such as /mail, for links outside the pages.
 	Root string
+
+	isListPrivate bool // this port has a view of all domains, but the public one has not
 }
 
 // ServiceInfo describes a service to people. Each field may be empty.
@@ -148,7 +147,7 @@ func Handler(source Source, opt Options) http.Handler {
 	mux.HandleFunc("GET /static/{file}", serveStatic)
 
 	opt.PublicURL = cmp.Or(opt.PublicURL, opt.Root+"/public/")
-	opt.ByDomain = false
+	opt.isListPrivate, opt.ByDomain = opt.ByDomain, false
 	public := withHeaders(publicPolicy+noFraming, newPublicMux(source, opt, "private"))
 	mux.Handle("GET /public/", http.StripPrefix("/public", public))
 	mux.HandleFunc("GET /public", func(w http.ResponseWriter, _ *http.Request) { redirect(w, "public/") })

@@ -74,7 +74,6 @@ func (f fixed) Message(_ string, _ time.Time, id probes.ID) (api.Message, error)
 	}
 	return f.message, nil
 }
-func (f fixed) PastDomains() ([]string, time.Time)    { return nil, time.Time{} }
 func (f fixed) Updates() []api.Remark                 { return f.updates }
 func (f fixed) Incidents() []api.Incident             { return f.status.Incidents }
 func (f fixed) AllIncidents() ([]api.Incident, error) { return f.status.Incidents, nil }

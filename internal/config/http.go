@@ -35,7 +35,8 @@ type HTTP struct {
 	// fetch only this port. Default: none, the view is only at /public/ of listen.
 	PublicListen string `yaml:"public_listen,omitempty"`
 
-	// PublicURL is the http:// or https:// address at which people reach the public view.
+	// PublicURL is the http:// or https:// address at which people reach the public view. The status page offers
+	// it as the link for your users.
 	// Default: none, the links in its feed and summary are relative.
 	PublicURL string `yaml:"public_url,omitempty"`
 
@@ -43,9 +44,10 @@ type HTTP struct {
 	// on extension 4711." Default: none.
 	PublicHelp string `yaml:"public_help,omitempty"`
 
-	// PublicByDomain makes public_listen serve only each domain's own view, below /domains/NAME/. Set it if
-	// the domains belong to different customers. Default: false, it also lists all domains at /.
-	PublicByDomain bool `yaml:"public_by_domain,omitempty"`
+	// PublicByDomain keeps the domains from each other, since they may be different customers. public_listen then
+	// serves only each domain's own view, below /domains/NAME/, and a public text that names another customer must be
+	// confirmed. Set it to false if all domains are your own: / then lists them. Default: true with several domains.
+	PublicByDomain *bool `yaml:"public_by_domain,omitempty"`
 }
 
 // Links are http:// or https:// URLs that help the person on call.

@@ -45,8 +45,8 @@ func TestAnAnnouncementIsPublicUntilItIsEnded(t *testing.T) {
 		want(false, "Email works", all, own)
 		want(true, "Email works", other)
 
-		second := announce("", "Calendars fail, as at example.test. <script>")
-		want(true, "Calendars fail, as at another domain.", other, other+"feed.atom")
+		second := announce("", "Calendars fail. <script>")
+		want(true, "Calendars fail.", other, other+"feed.atom")
 		want(false, "<script>", other+"feed.atom")
 
 		// After a reload, that of a removed domain is no longer public.

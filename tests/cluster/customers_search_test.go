@@ -4,6 +4,7 @@ package cluster
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"regexp"
@@ -306,7 +307,7 @@ func (s *customerTale) move() {
 	s.edit(before, c.domainLine())
 }
 
-// nameEverybody gives each outage a careless public update.
+// nameEverybody gives each outage a careless public update, which must be refused.
 func (s *customerTale) nameEverybody() {
 	text := "We have written to"
 	for _, c := range s.customers {
@@ -315,7 +316,9 @@ func (s *customerTale) nameEverybody() {
 	for _, in := range s.coordinator(measured).Incidents() {
 		if in.IsDelivery() && in.Closed.IsZero() {
 			_, err := s.coordinator(measured).AddRemark(api.Remark{Kind: api.Update, Incident: in.ID, Author: "ann", Text: text})
-			s.must(err)
+			if !errors.Is(err, api.ErrNamesCustomer) {
+				s.Errorf("an update that names all customers gets the error %v", err)
+			}
 		}
 	}
 }

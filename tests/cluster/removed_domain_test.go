@@ -3,6 +3,7 @@
 package cluster
 
 import (
+	"errors"
 	"slices"
 	"strings"
 	"testing"
@@ -101,18 +102,24 @@ func TestARemovedCustomersNameStaysHidden(t *testing.T) {
 	inWorld(t, CustomersFile(2), func(b *bubble) {
 		b.must(b.StartCluster(b.Context()))
 		time.Sleep(time.Minute)
-		const text = "Webmail is down for c001.test and c002.test. See help.example.org."
-		_, err := b.coordinator(measured).AddRemark(api.Remark{Kind: api.Announcement, Author: "ann", Text: text})
-		b.must(err)
+		const text = "Webmail is down for c001.test and c002.test."
+		b.storeOldText(api.Remark{Kind: api.Announcement, Text: text})
+		b.storeOldText(api.Remark{Kind: api.Announcement, Text: "See help.example.org."})
+		time.Sleep(time.Minute)
 		b.removeFirstCustomer()
 
 		for _, change := range []func(){func() { b.apply() }, b.restartHosts} {
 			change()
-			for _, path := range []string{"", "feed.atom", "api/v2/summary.json"} {
-				b.wantText("/public/domains/c002.test/"+path, "down for another domain and c002.test.")
+			for _, wait := range []time.Duration{0, time.Minute} {
+				time.Sleep(wait)
+				b.wantTimes("after the removal", 0, "c001.test", documentsOf(2)...)
 			}
-			time.Sleep(time.Minute)
-			b.wantText("/public/domains/c002.test/", "down for another domain and c002.test. See help.example.org.")
+			b.wantText(viewOf(2), "See help.example.org.")
+
+			_, err := b.coordinator(measured).AddRemark(api.Remark{Kind: api.Announcement, Author: "ann", Text: text})
+			if !errors.Is(err, api.ErrNamesCustomer) {
+				b.Errorf("a new text about the former customer gets the error %v", err)
+			}
 		}
 	})
 }

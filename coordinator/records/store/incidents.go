@@ -302,6 +302,9 @@ func (s *Store) addRemark(r Remark) {
 	}
 }
 
+// sameForm is within what time two hosts may both take a form, before either has heard of the other's remark.
+const sameForm = 10 * time.Second
+
 func applyRemark(in *api.Incident, r Remark) {
 	e := api.Event{At: r.At, What: api.EventKind(r.Kind), By: r.Author, Text: "by " + r.Author}
 	if r.Text != "" {
@@ -336,7 +339,9 @@ func applyRemark(in *api.Incident, r Remark) {
 		keepNewest(&in.FalseAlarm, r.Remark)
 	}
 
-	if !hasEvent(in.Timeline, e) { // another coordinator's version may have it
+	// Another coordinator's version may have it. If a form was sent to both, each has dated it by itself.
+	isSame := func(o api.Event) bool { return o.What == e.What && o.Text == e.Text && o.At.Sub(e.At).Abs() < sameForm }
+	if !slices.ContainsFunc(in.Timeline, isSame) {
 		in.Timeline = append(in.Timeline, e)
 	}
 }

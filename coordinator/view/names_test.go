@@ -1,0 +1,42 @@
+package view
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+)
+
+func TestWhoWouldReadOfAnotherCustomer(t *testing.T) {
+	names := NewNames(map[string][]string{
+		"dental.test":        {"dental.test", "Harbour Dental", "canary@harbour.onmicrosoft.test"},
+		"smile.test":         {"smile.test", "Harbour Dental"},
+		"harbour.test":       {"harbour.test", "the Harbour"},
+		"shop.harbour.test":  {"shop.harbour.test", "O'Neill & Sons", "canary@harbour.test"},
+		"xn--mller-kva.test": {"xn--mller-kva.test", "山田商事"},
+	})
+
+	for _, c := range []struct{ text, readers, want string }{
+		{"We have called the provider.", "dental.test harbour.test", "[] []"},
+		{"dental.test is affected.", "dental.test", "[] []"},
+		{"dental.test is affected.", "dental.test harbour.test", "[dental.test] [harbour.test]"},
+		{"As at MX.Dental.Test.", "harbour.test", "[dental.test] [harbour.test]"},
+		{"Ask reception@dental.test", "harbour.test", "[dental.test] [harbour.test]"},
+		{"HARBOUR\n dental's mail", "harbour.test", "[Harbour Dental] [harbour.test]"},
+		{"Harbour\u00a0Dental is affected.", "dental.test smile.test", "[] []"},
+		{"Harbour is affected.", "dental.test", "[the Harbour] [dental.test]"},
+		{"Harbours, accidental.test and dental.testing", "smile.test", "[] []"},
+		{"accidental.test, but also dental.test", "smile.test", "[dental.test] [smile.test]"},
+		{"shop.harbour.test is affected.", "shop.harbour.test", "[] []"},
+		{"shop.harbour.test is affected.", "harbour.test", "[shop.harbour.test] [harbour.test]"},
+		{"canary@harbour.test", "shop.harbour.test", "[harbour.test] [shop.harbour.test]"},
+		{"canary@harbour.onmicrosoft.test", "smile.test", "[canary@harbour.onmicrosoft.test] [smile.test]"},
+		{"O’Neill & Sons", "smile.test", "[O'Neill & Sons] [smile.test]"},
+		{"Mu\u0308ller.test", "smile.test", "[müller.test] [smile.test]"},
+		{"本日山田商事のメール", "smile.test", "[山田商事] [smile.test]"},
+		{"dental.test and smile.test", "dental.test smile.test", "[dental.test smile.test] [dental.test smile.test]"},
+	} {
+		if got := fmt.Sprint(names.FindStrangers(c.text, strings.Fields(c.readers))); got != c.want {
+			t.Errorf("names and strangers of %q for %s = %s, want %s", c.text, c.readers, got, c.want)
+		}
+	}
+}
