@@ -170,7 +170,7 @@ an alert. A real outage sends one alert, with the evidence attached.
 			newConfigCheck(),
 			newConfigPrint("example", "Print a commented file to start from", config.Example),
 			newConfigPrint("schema", "Print the JSON Schema of the file, for editors", config.Schema)))
-	addSection(root, "rarely", "Rarely:", newVersion())
+	addSection(root, "rarely", "Rarely:", newBackup(), newRestore(), newVersion())
 
 	root.SetHelpCommandGroupID("rarely")
 	root.SetCompletionCommandGroupID("rarely")

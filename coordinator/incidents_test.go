@@ -83,7 +83,7 @@ func testServiceLeaves(t *testing.T, remaining string) {
 	c.records.History = old.cfg.History
 	old.records.Started = begin
 	c.records.Started = begin.Add(time.Hour)
-	if err := errors.Join(old.records.Load(begin), c.records.Load(begin)); err != nil {
+	if err := errors.Join(old.records.Load(t.Context(), begin), c.records.Load(t.Context(), begin)); err != nil {
 		t.Fatal(err)
 	}
 

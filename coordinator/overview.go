@@ -64,7 +64,7 @@ func (o *overviewCaches) prepare(log *slog.Logger) {
 // DescribeHistoryProblem tells the reader of a page why it may lack parts of the history, or returns "". It does not
 // block.
 func (c *Coordinator) DescribeHistoryProblem() string {
-	if c.usesDamagedHistory() {
+	if c.records.HasUnreadableRecords() {
 		return wording.DescribeDamagedHistory(c.node.Name)
 	}
 	if c.overview.bugs.hasRecentBug() {

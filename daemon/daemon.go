@@ -6,6 +6,7 @@
 //	node.go         builds the node from that, with agent.go, coordinator.go, destinations.go, feeds.go and http.go
 //	startup.go      tells the log and systemd what the node waits for
 //	log.go          keeps a log that nobody reads from stopping the node
+//	backup          saves and restores the host's directories
 package daemon
 
 import (
@@ -116,7 +117,7 @@ func Run(ctx context.Context, o Options) error {
 
 	s := &supervisor{Options: o, planner: planner, newLogger: log.newLogger, run: process.runNode}
 	err := s.serve(ctx)
-	return errors.Join(err, process.close(s.log))
+	return errors.Join(err, process.close())
 }
 
 // supervisor runs a node, and restarts it within the process for each reload.

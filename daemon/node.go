@@ -75,6 +75,7 @@ type process struct {
 	journal  *journal.Journal
 	store    *store.Store
 	history  *history.History
+	spare    *history.Spare
 	claims   node.Claims
 	port     keptPort
 	setups   *node.Setups
@@ -103,7 +104,7 @@ type assembly struct {
 	mailboxes []reader.Config // of the agent; the providers' notices are read with their tokens
 
 	background []func(context.Context)
-	databases  []func() error // whether each can be written; the store is not among them: it replaces its own file
+	databases  []func() error // whether each can be written; the store and the history replace their own files
 	cleanups   []func()
 }
 
@@ -189,12 +190,8 @@ func (p *process) assemble(ctx context.Context, a *assembly) error {
 
 	a.Node.HandleHealth(a.mux)
 	a.mux.HandleFunc("GET "+RegionsPath, func(w http.ResponseWriter, _ *http.Request) {
-		regions := setup.DescribeRegions(a.Node)
-		own := &regions[a.Node.Roster.NodeIndex(a.Node.Name)]
-		own.IsHistoryDamaged = a.History != nil && a.History.HasShownDamage() // that may be newer than its last report
-
 		w.Header().Set("Content-Type", "application/json")
-		_ = json.NewEncoder(w).Encode(regions) // the client has gone
+		_ = json.NewEncoder(w).Encode(setup.DescribeRegions(a.Node)) // the client has gone
 	})
 	a.Handler = a.mux
 
@@ -279,7 +276,7 @@ func (p *process) openJournal(log *slog.Logger) (err error) {
 	return nil
 }
 
-func (p *process) close(log *slog.Logger) (err error) {
+func (p *process) close() (err error) {
 	p.port.close()
 	p.mainPort.close()
 	p.publicPort.close()
@@ -289,12 +286,7 @@ func (p *process) close(log *slog.Logger) (err error) {
 	if p.store != nil {
 		err = errors.Join(err, p.store.Close())
 	}
-	if p.history != nil && p.history.HasShownDamage() { // the short check at the next start may not get to the damage
-		_, failure := p.openHistoryFile(log)
-		err = errors.Join(err, failure)
-	}
-	p.closeHistoryFile()
-	return err
+	return errors.Join(err, p.closeHistories())
 }
 
 // untilDamaged returns a context that ends when a database turns out to be damaged. stop ends it

@@ -205,12 +205,12 @@ func TestAReloadOpensTheHistoryOnlyIfItWasReplaced(t *testing.T) {
 			t.Error("the history was closed")
 		}
 
-		path := s.Host.StatePath(historyFile)
+		path := s.Host.StatePath(HistoryFile)
 		must(0, os.WriteFile(path+".new", []byte(strings.Repeat("damage", 1000)), 0o600))
 		must(0, os.Rename(path+".new", path))
 		s.reload(titledFile("third"))
 		s.wantAlert("/metrics", "\nmailquorum_config_version 3\n")
-		if h := s.current().History; h == first || h.Writable() != nil {
+		if h := s.current().History; h.DamageError() == nil || h.Writable() != nil {
 			t.Errorf("the history was not opened again: %v", h.Writable())
 		}
 	})
@@ -218,50 +218,42 @@ func TestAReloadOpensTheHistoryOnlyIfItWasReplaced(t *testing.T) {
 
 // meetDamage has a query meet damage in the history.
 func (s *site) meetDamage() {
-	path := s.Host.StatePath(historyFile)
+	path := s.Host.StatePath(HistoryFile)
 	sound := must(os.ReadFile(path))
 	must(0, os.WriteFile(path, bytes.Repeat([]byte{0xaa}, len(sound)), 0o600))
 	h := s.current().History
 	h.DB().SetMaxIdleConns(0) // empties the caches
-	if _, _, err := h.Mark("eu"); err == nil || !strings.Contains(err.Error(), "Reload mailquorum on this host") {
-		s.Errorf("the error does not say what to do: %v", err)
+	if _, _, err := h.Mark("eu"); err == nil || !strings.Contains(err.Error(), "is repairing its history") {
+		s.Errorf("the error does not say what happens next: %v", err)
 	}
 	must(0, os.WriteFile(path, sound, 0o600)) // a check finds nothing, as in a file that is too large for it
 }
 
-func TestDamageIsToldAndOutlastsARestart(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		s := newSite(t, titledFile("first"))
-		must(0, s.start()())
-		stop := s.start()
-
-		s.meetDamage()
-		const told = "The history on the monitor host eu is damaged"
-		s.wantAlert("/", told)
-		s.wantAlert(RegionsPath, `"history_damaged":true`)
-		advance(t, 30)
-		if !strings.Contains(s.log.String(), told) {
-			t.Errorf("no ticket was opened:\n%s", s.log.String())
-		}
-
-		must(0, stop())
-		must(os.Stat(s.Host.StatePath(historyFile + ".damaged")))
-	})
-}
-
-// A write that meets damage restarts the node. But the copying of a journal begins with a query, and gets no further.
-func TestAReloadReplacesAHistoryThatHasShownDamage(t *testing.T) {
+func TestDamageOutlastsARestart(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newSite(t, titledFile("first"))
 		must(0, s.start()()) // the stop moves all rows from the write-ahead log into the file
-		defer s.start()()
+		stop := s.start()
 
 		s.meetDamage()
+		must(0, stop())
+		must(os.Stat(s.Host.StatePath(HistoryFile + ".damaged")))
+	})
+}
 
-		s.reload(titledFile("second"))
+func TestADamagedHistoryIsReplacedWhileTheNodeRuns(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newSite(t, titledFile("first"))
+		must(0, s.start()())
+		defer s.start()()
+		before := s.current().Coordinator
+
+		s.meetDamage()
+		advance(t, 30)
+
 		s.wantAlert("/metrics", "\nmailquorum_database_damaged 1\n")
-		if strings.Contains(s.log.String(), "restarting to replace") {
-			t.Error("only a later write has noticed the damage")
+		if s.current().Coordinator != before {
+			t.Error("the node was restarted, which keeps it from alerting for a while")
 		}
 		if err := s.current().History.Check(); err != nil {
 			t.Error(err)

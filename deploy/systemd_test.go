@@ -107,7 +107,7 @@ func TestUnit(t *testing.T) {
 	}
 }
 
-// TestUnitVerifies has systemd verify the unit, if it is installed. It must print nothing. TestUnit
+// TestUnitVerifies has systemd verify the units, if it is installed. It must print nothing. TestUnit
 // checks the essentials on every host.
 func TestUnitVerifies(t *testing.T) {
 	analyze, err := exec.LookPath("systemd-analyze")
@@ -115,18 +115,23 @@ func TestUnitVerifies(t *testing.T) {
 		t.Skip("there is no systemd-analyze")
 	}
 
-	unit, err := os.ReadFile(unitFile)
-	if err != nil {
-		t.Fatal(err)
-	}
-	// systemd complains about programs that are not installed, so /bin/kill stands in.
-	unit = bytes.ReplaceAll(unit, []byte("/usr/bin/mailquorum"), []byte("/bin/kill"))
-	path := filepath.Join(t.TempDir(), filepath.Base(unitFile))
-	if err := os.WriteFile(path, unit, 0o644); err != nil {
-		t.Fatal(err)
+	dir := t.TempDir()
+	verify := []string{"verify", "--man=no"}
+	for _, name := range []string{filepath.Base(unitFile), "mailquorum-backup.service", "mailquorum-backup.timer"} {
+		unit, err := os.ReadFile(filepath.Join("systemd", name))
+		if err != nil {
+			t.Fatal(err)
+		}
+		// systemd complains about programs that are not installed, so /bin/kill stands in.
+		unit = bytes.ReplaceAll(unit, []byte("/usr/bin/mailquorum"), []byte("/bin/kill"))
+		if err := os.WriteFile(filepath.Join(dir, name), unit, 0o644); err != nil {
+			t.Fatal(err)
+		}
+		verify = append(verify, filepath.Join(dir, name))
 	}
 
-	if out, err := exec.Command(analyze, "verify", "--man=no", path).CombinedOutput(); err != nil || len(bytes.TrimSpace(out)) > 0 {
+	path := filepath.Join(dir, filepath.Base(unitFile))
+	if out, err := exec.Command(analyze, verify...).CombinedOutput(); err != nil || len(bytes.TrimSpace(out)) > 0 {
 		t.Errorf("systemd-analyze verify: %v\n%s", err, out)
 	}
 	// Exposure in tenths, 0 to 100.

@@ -20,7 +20,6 @@ import (
 	"mailquorum/internal/replace"
 	"mailquorum/internal/roster"
 	"mailquorum/internal/wait"
-	"mailquorum/internal/wording"
 )
 
 // SigningKeyVariable holds the signing key in place of its file, for CI.
@@ -69,8 +68,7 @@ type signer struct {
 
 	isNewKey bool // the signing key is not written yet
 
-	found      []RegionState // as each coordinator saw them before any change
-	withoutKey []string      // the members at whose address a host answers whose key is not listed
+	withoutKey []string // the members at whose address a host answers whose key is not listed
 }
 
 // Apply brings the draft of a file with regions to all hosts, and admits those that have joined. It
@@ -173,9 +171,6 @@ func (s *signer) findLast(ctx context.Context, patience time.Duration) (isBehind
 	var theirs *bundle.Bundle
 	for _, a := range answers {
 		theirs = bundle.Newer(theirs, a.newest)
-		if a.newest != nil {
-			s.found = append(s.found, a.regionStates(time.Now(), a.newest.Roster)...)
-		}
 	}
 
 	s.newest = bundle.Newer(theirs, s.newest)
@@ -228,8 +223,6 @@ func (s *signer) findMoved() (names []string) {
 
 // signDraft shows the difference, tries the changed routes, and signs.
 func (s *signer) signDraft(ctx context.Context) error {
-	warnOfDamage(s.Out, s.found) // admitting a host reloads the others too, even if the file is unchanged
-
 	next, err := Plan(s.last, s.draft, s.members, s.key)
 	if err != nil || next == s.last {
 		return err
@@ -244,17 +237,6 @@ func (s *signer) signDraft(ctx context.Context) error {
 		return nil
 	}
 	return s.adopt(next)
-}
-
-// warnOfDamage names each host whose history the reload will empty. A host may be listed more than once.
-func warnOfDamage(w io.Writer, regions []RegionState) {
-	isTold := map[string]bool{}
-	for _, r := range regions {
-		if r.IsHistoryDamaged && !isTold[r.Name] {
-			isTold[r.Name] = true
-			fmt.Fprintf(w, "Warning: %s\n\n", wording.DescribeDamagedHistory(r.Name))
-		}
-	}
 }
 
 // Review shows how a draft differs from a version, and tries the routes that have changed. It fails if a

@@ -59,7 +59,6 @@ func (h Host) ApplyAlone(ctx context.Context, d *Draft, o Options, daemon Daemon
 		}
 	}
 
-	warnOfDamage(o.Out, regions)
 	if err := o.Review(ctx, OpenPrevious(state.Newest, state.Key), d); err != nil || o.DryRun {
 		return Result{Changed: true}, err
 	}

@@ -131,9 +131,6 @@ type RegionState struct {
 	// LoginProblem says why its login port is closed although it runs the version, and what to do. It may be empty.
 	LoginProblem string `json:"login_problem,omitempty"`
 
-	// IsHistoryDamaged means that its next reload puts its history aside, and starts an empty one.
-	IsHistoryDamaged bool `json:"history_damaged,omitempty"`
-
 	// Awaited means that it is not heard, but the node that tells has only just started or reloaded.
 	Awaited bool `json:"awaited,omitempty"`
 
@@ -196,7 +193,6 @@ func (a *answer) regionStates(now time.Time, r *roster.Roster) (states []RegionS
 			duplicate: slices.Contains(a.Duplicates, n.Name),
 		}
 		s.LoginProblem = describeLogin(report.Config)
-		s.IsHistoryDamaged = report.IsHistoryDamaged
 		if !isHeard {
 			s.Problem = cmp.Or(a.LinkErrors[n.Name], "it sends no reports")
 		}

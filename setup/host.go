@@ -58,7 +58,7 @@ const (
 
 // The entries of the state directory, beside the databases.
 const (
-	nodeKeyFile    = "node.key"   // never leaves the host
+	NodeKeyFile    = "node.key"   // never leaves the host
 	tokenFile      = "token"      // the default of the secret api-token
 	invitationFile = "invitation" // makes this a host of a cluster, and names the signer that it trusts
 	newestFile     = "newest"     // the newest version that the host knows
@@ -158,7 +158,7 @@ type State struct {
 // ReadState reads the state directory, which need not exist. It skips a damaged version, which peers
 // will send again.
 func (h Host) ReadState() (s State, err error) {
-	key, err := h.stateDir().read(nodeKeyFile)
+	key, err := h.stateDir().read(NodeKeyFile)
 	if err == nil {
 		s.Key, err = roster.ParsePrivateKey(key)
 	}
@@ -257,7 +257,7 @@ func (h Host) CreateKey(s *State) error {
 	if err := h.stateDir().write(tokenFile, []byte(rand.Text()+"\n")); err != nil {
 		return err
 	}
-	if err := h.stateDir().write(nodeKeyFile, key.Encode()); err != nil {
+	if err := h.stateDir().write(NodeKeyFile, key.Encode()); err != nil {
 		return err
 	}
 
@@ -281,7 +281,7 @@ func (h Host) SaveRunning(b *bundle.Bundle) error { return h.stateDir().saveBund
 // take that for another mail program. It does nothing on a host that has never run, and a failure costs the check
 // nothing.
 func (h Host) RecordCheck() {
-	if _, err := os.Stat(h.StatePath(nodeKeyFile)); err == nil {
+	if _, err := os.Stat(h.StatePath(NodeKeyFile)); err == nil {
 		_ = h.stateDir().write(checkedFile, []byte(time.Now().UTC().Format(time.RFC3339)))
 	}
 }

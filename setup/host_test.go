@@ -36,7 +36,7 @@ func TestNoLinkLeadsOutOfTheState(t *testing.T) {
 	h := newHost(t)
 	writeFile(t, h.ConfigPath(SigningKeyFile), signingKey)
 	must(0, os.Mkdir(h.State, 0o700))
-	for _, name := range []string{tokenFile, nodeKeyFile, reloadFile} {
+	for _, name := range []string{tokenFile, NodeKeyFile, reloadFile} {
 		must(0, os.Symlink("../"+SigningKeyFile, h.StatePath(name)))
 	}
 
@@ -59,8 +59,8 @@ func TestNoLinkLeadsOutOfTheState(t *testing.T) {
 func TestAPipeInTheStateDoesNotBlock(t *testing.T) {
 	h := newHost(t)
 	must(0, os.Mkdir(h.State, 0o700))
-	must(0, unix.Mkfifo(h.StatePath(nodeKeyFile), 0o600))
-	defer must(os.OpenFile(h.StatePath(nodeKeyFile), os.O_RDWR, 0)).Close() // a writer that says nothing
+	must(0, unix.Mkfifo(h.StatePath(NodeKeyFile), 0o600))
+	defer must(os.OpenFile(h.StatePath(NodeKeyFile), os.O_RDWR, 0)).Close() // a writer that says nothing
 
 	if _, err := h.ReadState(); err == nil || !strings.Contains(err.Error(), "not a regular file") {
 		t.Error(err)

@@ -34,7 +34,7 @@ func TestAMonitorKeepsItsName(t *testing.T) {
 	}
 
 	host := newHost(t)
-	writeFile(t, host.StatePath(nodeKeyFile), string(key.Encode()))
+	writeFile(t, host.StatePath(NodeKeyFile), string(key.Encode()))
 	must(0, host.SaveNewest(former))
 	laptop := newHost(t)
 	writeFile(t, laptop.ConfigPath(AppliedFile), string(former.Signed))

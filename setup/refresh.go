@@ -112,3 +112,27 @@ func (f TokenFile) Save(newest secret.Secret) {
 			"secret", f.Name, "err", err)
 	}
 }
+
+// PassOnRefreshTokens writes this host's saved refresh tokens over those in a restored state directory that descend from
+// the same secret. A provider may accept only the newest one.
+func (h Host) PassOnRefreshTokens(restored *os.Root) error {
+	names, _ := fs.Glob(restored.FS(), TokenFile{Name: "*"}.file(".json")) // the pattern is valid
+	for _, name := range names {
+		var own, old savedToken
+		ownContent, _ := h.stateDir().read(name) // what cannot be read cannot be decoded
+		oldContent, _ := restored.ReadFile(name)
+		if json.Unmarshal(ownContent, &own) != nil || json.Unmarshal(oldContent, &old) != nil || own.From != old.From {
+			continue
+		}
+
+		f, err := restored.OpenFile(name, os.O_WRONLY|os.O_TRUNC, 0) // that keeps its owner
+		if err != nil {
+			return err
+		}
+		_, err = f.Write(ownContent)
+		if err := errors.Join(err, f.Sync(), f.Close()); err != nil {
+			return err
+		}
+	}
+	return nil
+}

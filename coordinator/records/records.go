@@ -3,6 +3,7 @@
 //	replicator   journals.go  copies the agents' canaries into the history
 //	             tally.go     counts each incident's mail from the history
 //	syncer       sync.go      copies the past from the other coordinators
+//	             repair.go    finds damage in the history, and fills a new one
 //
 // Nothing here decides or alerts, so a history that is slow or gone delays no alert.
 package records
@@ -21,11 +22,12 @@ import (
 	"mailquorum/internal/wait"
 )
 
-// Config configures Records. Only History and Former may be nil.
+// Config configures Records. Only History, Spare and Former may be nil.
 type Config struct {
 	Node        *node.Node
 	Store       *store.Store
 	History     *history.History    // without it there are no reports
+	Spare       *history.Spare      // a second copy of History on this host
 	Former      *history.History    // the file that History replaces, and is filled from
 	Keep        time.Duration       // how long the history keeps canaries
 	Rules       map[string]sla.Rule // by provider
@@ -49,6 +51,7 @@ type Records struct {
 func New(cfg Config) *Records {
 	rs := &Records{Config: &cfg}
 	rs.syncer = &syncer{Config: &cfg, compared: map[string]time.Time{}, terms: map[string]terms.Terms{}}
+	rs.unreadable = map[string]bool{}
 	rs.running = sync.OnceValue(func() terms.Terms { return new(terms.Pool).Add(rs.runningConfiguration()) })
 	rs.replicator = newReplicator(&cfg, rs.Terms)
 	rs.changed = func(since time.Time) {
@@ -69,6 +72,7 @@ func (rs *Records) Run(ctx context.Context) {
 	wg.Go(func() { rs.replicator.run(ctx) })
 	wg.Go(func() { rs.runRecounts(ctx, rs.isLoading.Load) })
 	wg.Go(func() { rs.syncer.run(ctx) })
+	wg.Go(func() { rs.runChecks(ctx) })
 	wg.Wait()
 }
 

@@ -255,8 +255,9 @@ func (rs *Records) SLA(period api.Period, domain string) ([]api.SLA, error) {
 		out = append(out, accounts...)
 	}
 
+	isIncomplete = isIncomplete || meter.IsBehind || rs.IsCatchingUp(now) || rs.HasUnreadableRecords()
 	for i := range out {
-		out[i].Incomplete = isIncomplete || meter.IsBehind
+		out[i].Incomplete = isIncomplete
 		out[i].Zone = rs.Zone.String()
 	}
 	return out, nil

@@ -55,11 +55,12 @@ type syncer struct {
 	poolMu sync.Mutex
 	pool   terms.Pool
 
-	mu       sync.Mutex
-	compared map[string]time.Time   // by coordinator: when; none since it was last away
-	terms    map[string]terms.Terms // by key
-	isLoaded bool                   // terms is, and Former is copied
-	domains  []string               // of all terms, sorted; it is replaced, and never changed
+	mu         sync.Mutex
+	compared   map[string]time.Time   // by coordinator: when; none since it was last away
+	terms      map[string]terms.Terms // by key
+	isLoaded   bool                   // terms is, and this host's other files are copied
+	unreadable map[string]bool        // the keys of the records that cannot be decoded
+	domains    []string               // of all terms, sorted; it is replaced, and never changed
 }
 
 // run keeps the history in step with the others until ctx ends.
@@ -70,10 +71,17 @@ func (s *syncer) run(ctx context.Context) {
 	for hasFailed := false; ctx.Err() == nil; wait.For(ctx, instant.UntilTick(time.Now(), pause)) {
 		now := time.Now()
 		isRound := !now.Before(nextRound)
-		err := s.compareAll(ctx, now, isRound)
+		var err error
+		if s.History.HasShownDamage() {
+			nextRound, isRound = now, true
+			err = s.replaceDamaged()
+		}
+		if err == nil {
+			err = s.compareAll(ctx, now, isRound)
+		}
 		if err == nil && isRound {
 			nextRound = now.Add(CompareIntervals * interval)
-			err = errors.Join(s.Prune(ctx, now), s.measurePastDays(ctx, now))
+			err = errors.Join(s.updateSpare(ctx, now), s.Prune(ctx, now), s.measurePastDays(ctx, now))
 		}
 
 		if err != nil && !hasFailed && ctx.Err() == nil {
@@ -91,9 +99,11 @@ func (s *syncer) run(ctx context.Context) {
 func (s *syncer) compareAll(ctx context.Context, now time.Time, isRound bool) error {
 	hasJustClosed := now.Sub(s.Store.LastRecorded()) < s.Node.Timing.Upkeep
 	if remarks := s.Store.CountRemarks(); isRound || hasJustClosed || remarks != s.remarks {
-		if err := s.Load(now); err != nil {
+		if err := s.Load(ctx, now); err != nil {
 			return err
 		}
+		// No journal has these, so they cannot wait for the next round. That reports a failure.
+		_ = s.useSpare(func(spare *history.History) error { return spare.CopyRecords(s.History.Source(ctx)) })
 		s.remarks = remarks
 	}
 
@@ -112,8 +122,8 @@ func (s *syncer) compareAll(ctx context.Context, now time.Time, isRound bool) er
 	return errors.Join(errs...)
 }
 
-// Load compares store and history. The first time, it copies the former history too.
-func (s *syncer) Load(now time.Time) error {
+// Load compares store and history. The first time, it fills the history from this host's other files too.
+func (s *syncer) Load(ctx context.Context, now time.Time) error {
 	s.mu.Lock()
 	isLoaded := s.isLoaded
 	s.mu.Unlock()
@@ -122,10 +132,9 @@ func (s *syncer) Load(now time.Time) error {
 		s.isLoading.Store(true)
 		defer s.changed(now) // the incidents are not counted meanwhile
 		defer s.isLoading.Store(false)
-	}
-	if !isLoaded && s.Former != nil {
-		if err := s.copyFrom(s.Former.Answer, now.Add(time.Hour), now); err != nil {
-			return fmt.Errorf("copying the history's file into the database: %w", err)
+
+		if err := s.fillFromOwnFiles(ctx, now); err != nil {
+			return errors.Join(err, s.exchangeRecords(now))
 		}
 	}
 	if err := s.exchangeRecords(now); err != nil {
@@ -204,8 +213,8 @@ func (s *syncer) Serve(peer string, conn net.Conn) {
 	}
 }
 
-// IsCatchingUp reports whether the history is still being read, or may lack what another coordinator has. The latter
-// holds until it is compared with one, and with all that are heard.
+// IsCatchingUp reports whether the history is still being read or repaired, or may lack what another coordinator has.
+// The latter holds until it is compared with one, and with all that are heard.
 func (s *syncer) IsCatchingUp(now time.Time) bool {
 	peers := s.Node.Peers(now)
 	s.mu.Lock()
@@ -218,16 +227,17 @@ func (s *syncer) IsCatchingUp(now time.Time) bool {
 			return s.History != nil
 		}
 	}
-	return s.isLoading.Load() || s.Former != nil && !s.isLoaded
+	isDamaged := s.History != nil && s.History.HasShownDamage()
+	return isDamaged || s.isLoading.Load() || (s.Former != nil || s.Spare != nil) && !s.isLoaded
 }
 
 // exchangeRecords gives the better version of each record to the store and to the history.
 func (s *syncer) exchangeRecords(now time.Time) error {
-	own, err := s.listOwnRecords(now)
+	ranks, err := s.History.ListRanks()
 	if err != nil {
 		return err
 	}
-	ranks, err := s.History.ListRanks()
+	own, err := s.listOwnRecords(now, ranks)
 	if err != nil {
 		return err
 	}
@@ -250,8 +260,9 @@ func (s *syncer) exchangeRecords(now time.Time) error {
 	return errors.Join(err, s.enterTerms())
 }
 
-// listOwnRecords returns the store's closed incidents and remarks, and the terms that are loaded, by key.
-func (s *syncer) listOwnRecords(now time.Time) (map[string]history.Record, error) {
+// listOwnRecords returns the store's closed incidents and remarks, and the terms that are loaded, by key. It first
+// forgets what it has read of records that the history no longer has, as after a restore.
+func (s *syncer) listOwnRecords(now time.Time, ranks map[string][]byte) (map[string]history.Record, error) {
 	incidents, err := s.Store.IncidentsBetween(time.Time{}, now)
 	if err != nil {
 		return nil, err
@@ -272,6 +283,8 @@ func (s *syncer) listOwnRecords(now time.Time) (map[string]history.Record, error
 
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	maps.DeleteFunc(s.unreadable, func(key string, _ bool) bool { return ranks[key] == nil })
+	maps.DeleteFunc(s.terms, func(key string, _ terms.Terms) bool { return ranks[key] == nil })
 	for key := range s.terms {
 		add(history.Record{Key: key, Rank: onlyVersion}) // they come from the history, which has the body
 	}
@@ -316,44 +329,62 @@ func incidentRecord(in api.Incident) history.Record {
 	return r
 }
 
-// importRecord brings a record of the history into the store, or into b.terms. It skips what it cannot
-// read, which a later release may have written. A silence or maintenance that may still hold is only added to windows,
-// because its signature and its limits must be checked.
+// importRecord brings a record of the history into the store, or into s.terms. A silence or maintenance that may still
+// hold is only added to windows, because its signature and its limits must be checked.
 func (s *syncer) importRecord(now time.Time, key string, windows *[]store.Remark) error {
 	r, err := s.History.ReadRecord(key)
-	if err != nil {
+	if err != nil || r.Key == "" {
 		return err
 	}
 
+	if err := s.decodeRecord(now, r, windows); err != nil {
+		s.noteUnreadable(r, err)
+		return nil
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	delete(s.unreadable, key)
+	return nil
+}
+
+var errMisnamed = errors.New("its content does not match its name")
+
+// decodeRecord skips a kind of record that it does not know, which a later release may have written.
+func (s *syncer) decodeRecord(now time.Time, r history.Record, windows *[]store.Remark) error {
 	switch {
-	case strings.HasPrefix(key, incidentPrefix):
+	case strings.HasPrefix(r.Key, incidentPrefix):
 		var in api.Incident
-		isValid := api.UnmarshalStored(r.Body, &in) == nil && key == incidentPrefix+in.ID && !in.Closed.IsZero()
-		if isValid && s.Store.ReplaceIncident(in) {
+		if err := api.UnmarshalStored(r.Body, &in); err != nil || r.Key != incidentPrefix+in.ID || in.Closed.IsZero() {
+			return cmp.Or(err, errMisnamed)
+		}
+		if s.Store.ReplaceIncident(in) {
 			s.changed(in.Onset)
 		}
 
-	case strings.HasPrefix(key, remarkPrefix):
+	case strings.HasPrefix(r.Key, remarkPrefix):
 		var remark store.Remark
-		switch {
-		case api.UnmarshalStored(r.Body, &remark) != nil || key != remarkPrefix+remark.ID:
-		case remark.Until.Before(now):
+		if err := api.UnmarshalStored(r.Body, &remark); err != nil || r.Key != remarkPrefix+remark.ID {
+			return cmp.Or(err, errMisnamed)
+		}
+		if remark.Until.Before(now) {
 			s.Store.Note(store.Change{Remark: &remark})
-		default:
+		} else {
 			*windows = append(*windows, remark)
 		}
 
-	case strings.HasPrefix(key, termsPrefix):
+	case strings.HasPrefix(r.Key, termsPrefix):
 		s.poolMu.Lock()
 		t, err := s.pool.Decode(r.Body)
 		s.poolMu.Unlock()
-		if err == nil {
-			s.mu.Lock()
-			s.terms[key] = t
-			s.domains = t.AddDomains(s.domains)
-			s.mu.Unlock()
-			s.changed(t.From)
+		if err != nil {
+			return err
 		}
+
+		s.mu.Lock()
+		s.terms[r.Key] = t
+		s.domains = t.AddDomains(s.domains)
+		s.mu.Unlock()
+		s.changed(t.From)
 	}
 	return nil
 }
@@ -447,5 +478,8 @@ func (s *syncer) Prune(ctx context.Context, now time.Time) error {
 		}
 		return periods
 	}
-	return s.History.Prune(ctx, now.Add(-max(s.Keep, history.ResolvedAfter)), now.Add(-detailsKept), keep)
+	prune := func(h *history.History) error {
+		return h.Prune(ctx, now.Add(-max(s.Keep, history.ResolvedAfter)), now.Add(-detailsKept), keep)
+	}
+	return errors.Join(prune(s.History), s.useSpare(prune))
 }

@@ -70,7 +70,7 @@ gzip -9n <CHANGELOG.md >"$doc/NEWS.gz"
 # Debian wants a changelog of its own format.
 printf 'mailquorum (%s) unstable; urgency=medium\n\n  * See NEWS.gz.\n\n -- %s  %s\n' "$VERSION" \
 	"$(sed -n 's/^maintainer: //p' deploy/package/nfpm.yaml)" "$(date -R -d "@$SOURCE_DATE_EPOCH")" | gzip -9n >"$doc/changelog.gz"
-install -Dm644 -t "$work/units" deploy/systemd/*.service
+install -Dm644 -t "$work/units" deploy/systemd/*.{service,timer}
 install -m644 -t "$work" deploy/package/{nfpm.yaml,postinstall.sh,preremove.sh}
 
 for ARCH in ${ARCHES:-amd64 arm64}; do

@@ -9,7 +9,9 @@ import (
 	"io/fs"
 	"net/url"
 	"os"
+	"path/filepath"
 	"slices"
+	"strings"
 	"syscall"
 	"time"
 
@@ -83,7 +85,7 @@ func OpenOrReplace(path string, schema Schema) (*Database, error) {
 	if err == nil {
 		ctx, cancel := context.WithTimeout(context.Background(), checkTimeout)
 		defer cancel()
-		err = check(ctx, d)
+		err = d.CheckUntil(ctx)
 		if !errors.Is(err, ErrCorrupt) {
 			return d, nil
 		}
@@ -145,6 +147,14 @@ func (d *Database) MustReopen() bool {
 // without a check, because the check of a large file may end before it gets to the damage.
 func (d *Database) Reopen() (*Database, error) {
 	_ = d.Close() // what it fails to write would be lost with the file anyway
+
+	// The last connection to close deletes the log by its name, unless the file has moved by then.
+	for range 100 {
+		if d.DB().Stats().OpenConnections > 0 {
+			time.Sleep(10 * time.Millisecond)
+		}
+	}
+
 	if why := d.damage.Load(); why != nil && d.checkInPlace() == nil {
 		if fresh, err := Replace(d.path, d.schema, *why); !errors.Is(err, ErrUnwritable) {
 			return fresh, err
@@ -157,6 +167,18 @@ func (d *Database) Reopen() (*Database, error) {
 func HasDamagedFile(dir string) bool {
 	kept, _ := fs.Glob(os.DirFS(dir), "*.damaged*") // the pattern is valid
 	return len(kept) > 0
+}
+
+// ListDamaged returns the files that Replace has put aside for a path, without their logs.
+func ListDamaged(path string) (kept []string) {
+	entries, _ := os.ReadDir(filepath.Dir(path)) // a directory that cannot be read has none to offer
+	for _, e := range entries {
+		rest, ok := strings.CutPrefix(e.Name(), filepath.Base(path)+".damaged")
+		if ok && strings.Trim(rest, "-0123456789") == "" {
+			kept = append(kept, path+".damaged"+rest)
+		}
+	}
+	return kept
 }
 
 // hasUnknownFormat reports whether a version in the header is damaged. SQLite would take the file for
@@ -186,11 +208,14 @@ func (d *Database) CorruptionError() error { return d.corruption }
 
 // Check reads the whole file and returns ErrCorrupt with SQLite's first finding
 // if its structure is damaged. It takes about a second per 100 MB.
-func (d *Database) Check() error { return check(context.Background(), d) }
+func (d *Database) Check() error { return d.CheckUntil(context.Background()) }
 
-func check(ctx context.Context, d *Database) error {
+// CheckUntil is Check, but ends with ctx.
+func (d *Database) CheckUntil(ctx context.Context) error { return checkIntegrity(ctx, d.DB()) }
+
+func checkIntegrity(ctx context.Context, db *sql.DB) error {
 	var found string
-	if err := d.DB().QueryRowContext(ctx, "PRAGMA integrity_check(1)").Scan(&found); err != nil {
+	if err := db.QueryRowContext(ctx, "PRAGMA integrity_check(1)").Scan(&found); err != nil {
 		return fmt.Errorf("checking the database: %w", Classify(err))
 	}
 	if found != "ok" {

@@ -3,7 +3,6 @@
 package cluster
 
 import (
-	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -12,27 +11,19 @@ import (
 	"testing/synctest"
 	"time"
 
+	"mailquorum/daemon/backup"
 	"mailquorum/internal/api"
-	"mailquorum/internal/testing/runbook"
 )
 
-// backupTale runs the runbook's scripts in the directories of a host. The tale itself stands in for systemd.
+// backupTale saves and restores a host.
 type backupTale struct {
 	*bubble
-	host            *Host
-	dir             string
-	backup, restore string
-}
-
-func skipWithoutSQLite(t *testing.T) {
-	if _, err := exec.LookPath("sqlite3"); err != nil {
-		t.Skip("the runbook's backup needs sqlite3; TestUpkeepWithRPM runs it on a host that has it")
-	}
+	host *Host
+	dir  string
 }
 
 func (b *bubble) newBackupTale(h *Host) backupTale {
 	x := backupTale{bubble: b, host: h, dir: b.TempDir()}
-	x.backup, x.restore = runbook.BackupAndRestore(b, "../../deploy/RUNBOOK.md")
 
 	// The package keeps the two directories apart.
 	b.must(h.Stop())
@@ -44,11 +35,18 @@ func (b *bubble) newBackupTale(h *Host) backupTale {
 	return x
 }
 
-func (x backupTale) run(script string) {
-	x.Helper()
-	script = strings.NewReplacer("/etc/mailquorum", x.host.ConfigPath(), "/var/lib/mailquorum", x.host.State, "/var/backups", x.dir,
-		"mailquorum:", fmt.Sprint(os.Getuid()), "systemctl", "true").Replace(script)
-	if output, err := exec.Command("sh", "-c", script).CombinedOutput(); err != nil || len(output) > 0 {
+func (x backupTale) file() string { return filepath.Join(x.dir, "mailquorum.tar.gz") }
+
+func (x backupTale) backUp() {
+	_, err := backup.Write(x.Context(), x.host.Host, x.file())
+	x.must(err)
+}
+
+func (x backupTale) backUpByScript() {
+	script, err := os.ReadFile("testdata/releases/backup-0.9.2.sh")
+	x.must(err)
+	paths := strings.NewReplacer("/etc/mailquorum", x.host.ConfigPath(), "/var/lib/mailquorum", x.host.State, "/var/backups", x.dir)
+	if output, err := exec.Command("sh", "-c", paths.Replace(string(script))).CombinedOutput(); err != nil || len(output) > 0 {
 		x.Fatalf("%v: %s", err, output)
 	}
 }
@@ -63,7 +61,8 @@ func (x backupTale) loseHost() {
 }
 
 func (x backupTale) restoreHost() {
-	x.run(x.restore)
+	_, _, err := backup.Restore(x.Context(), x.host.Host, x.file())
+	x.must(err)
 	x.host.Start()
 	if x.host.Parts().Coordinator == nil {
 		x.Fatalf("the restored host does not start: %v", x.host.Stop())
@@ -71,8 +70,16 @@ func (x backupTale) restoreHost() {
 	x.awaitAllUp()
 }
 
-func TestTheRunbooksBackupRestoresALoneHost(t *testing.T) {
-	skipWithoutSQLite(t)
+func TestABackupRestoresALoneHost(t *testing.T) { restoreALoneHost(t, backupTale.backUp) }
+
+func TestTheOldRunbooksArchiveRestoresALoneHost(t *testing.T) {
+	if _, err := exec.LookPath("sqlite3"); err != nil {
+		t.Skip("its script needs sqlite3")
+	}
+	restoreALoneHost(t, backupTale.backUpByScript)
+}
+
+func restoreALoneHost(t *testing.T, backUp func(backupTale)) {
 	onOneHost(t, smallFile, func(b *bubble, h *Host) {
 		x := b.newBackupTale(h)
 		b.closeSMTP()
@@ -80,7 +87,7 @@ func TestTheRunbooksBackupRestoresALoneHost(t *testing.T) {
 		b.openSMTP()
 		b.awaitSameHistory()
 		before := h.Parts().Coordinator.Incidents()[0]
-		x.run(x.backup)
+		backUp(x)
 
 		x.loseHost()
 		x.restoreHost()
@@ -94,8 +101,7 @@ func TestTheRunbooksBackupRestoresALoneHost(t *testing.T) {
 	})
 }
 
-func TestTheRunbooksBackupRestoresAHostOfACluster(t *testing.T) {
-	skipWithoutSQLite(t)
+func TestABackupRestoresAHostOfACluster(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
 
@@ -110,7 +116,7 @@ func TestTheRunbooksBackupRestoresAHostOfACluster(t *testing.T) {
 func restoreAHostTwice(b *bubble) {
 	b.startCluster()
 	x := b.newBackupTale(b.Hosts["us-east"])
-	x.run(x.backup)
+	x.backUp()
 
 	b.rewrite(func(file string) string { return withShop(file, "") })
 	version := b.apply().Version

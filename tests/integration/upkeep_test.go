@@ -51,7 +51,8 @@ func TestUpkeepWithRPM(t *testing.T) {
 	l.heal()
 	h.await("has closed it", "mailquorum incidents | grep '"+firstOutage+".*closed'")
 	backup, restore := runbook.BackupAndRestore(t, "../../deploy/RUNBOOK.md")
-	h.run(backup)
+	h.run("set -e; " + backup)
+	h.run("rm /var/backups/mailquorum.tar.gz; systemctl start mailquorum-backup") // as the timer does
 
 	h.show("rpm -U --nodeps new.rpm")
 	awaitVote(cmd.Version(), vote.Up)
@@ -60,7 +61,7 @@ func TestUpkeepWithRPM(t *testing.T) {
 
 	t.Log("a new machine has only the package and the backup")
 	h.run("rpm -e mailquorum; rm -r /etc/mailquorum /var/lib/mailquorum; rpm -i --nodeps old.rpm")
-	h.run(restore)
+	h.run("set -e; " + restore)
 	awaitVote(old, vote.Up)
 	h.await("has nothing wrong", "mailquorum config check")
 	h.show("mailquorum incidents show " + firstOutage)

@@ -2,6 +2,7 @@ package history
 
 import (
 	"bytes"
+	"context"
 	"database/sql"
 	"errors"
 	"fmt"
@@ -10,6 +11,7 @@ import (
 	"time"
 
 	"mailquorum/internal/roster"
+	"mailquorum/internal/sqlite"
 )
 
 // Query asks another history for a page of one of its lists. The next page begins after the last item.
@@ -118,6 +120,21 @@ func (h *History) readDigests(before int64, limit int) (days []dayDigest, err er
 // Source asks another history.
 type Source func(Query) (Page, error)
 
+// Source returns this history as the source of another on the same host. It fails once ctx has ended, or the file has
+// shown damage.
+func (h *History) Source(ctx context.Context) Source {
+	return func(q Query) (Page, error) {
+		if err := ctx.Err(); err != nil {
+			return Page{}, err
+		}
+		p, err := h.Answer(q)
+		if err == nil && h.HasShownDamage() {
+			err = sqlite.ErrCorrupt
+		}
+		return p, err
+	}
+}
+
 var errMalformed = errors.New("the other history sends malformed data")
 
 // CopyRecords takes the records that a source has and this history lacks, or has in a worse version.
@@ -216,13 +233,29 @@ func (h *History) CopyCanaries(ask Source, until, now time.Time) (changed time.T
 			}
 			before = d.Start
 
-			if !slices.Contains(known, d) {
-				if err := c.copyDay(d.Start); err != nil {
+			if slices.Contains(known, d) {
+				continue
+			}
+			if err := c.copyDay(d.Start); err != nil {
+				return c.changed, err
+			}
+			if d.Start+day <= c.resolved { // otherwise the next reader might have to summarize a year
+				if err := h.Summarize(); err != nil {
 					return c.changed, err
 				}
 			}
 		}
 	}
+}
+
+// CopyAll takes what another history on this host has and this one lacks: all records, and the canaries of the hours
+// that end by until.
+func (h *History) CopyAll(ctx context.Context, from *History, until time.Time) error {
+	if err := h.CopyRecords(from.Source(ctx)); err != nil {
+		return err
+	}
+	_, err := h.CopyCanaries(from.Source(ctx), until, time.Now())
+	return err
 }
 
 // copier is one call of CopyCanaries.
@@ -289,9 +322,7 @@ func (c *copier) copySummary(own, other summary) error {
 	}
 
 	c.noteChange(other.Start)
-	return c.history.Write(func(tx *sql.Tx) error {
-		return putSummary(tx, other, `(summary.canaries, summary.digest) < (excluded.canaries, excluded.digest)`)
-	})
+	return c.history.putFullerSummary(other)
 }
 
 func (c *copier) noteChange(t int64) {
@@ -307,7 +338,10 @@ func (c *copier) copyHours(service string, from, to int64) error {
 			return err
 		}
 
-		for _, r := range p.Canaries {
+		for i, r := range p.Canaries {
+			if !r.hasIntactEntry() {
+				p.Canaries[i].Raw = nil
+			}
 			isNext := r.Sent > q.From || r.Sent == q.From && bytes.Compare(r.ID, q.ID) > 0
 			isAskedFor := isNext && r.Sent < to && r.Service == service
 			if !isAskedFor || !r.isIntact() {

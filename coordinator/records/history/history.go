@@ -1,6 +1,6 @@
 // Package history stores a coordinator's past: all canaries of the fleet, a summary of each day, and
 // the records of incidents, remarks and terms. Canaries come from the agents' journals. Histories copy all of
-// that from each other (copy.go).
+// that from each other (copy.go). That is also how a damaged file is repaired: see file.go, spare.go and salvage.go.
 //
 // The history is an SQLite file, or a PostgreSQL database that several coordinators can
 // share. Decisions never wait for it.
@@ -11,13 +11,11 @@ import (
 	"cmp"
 	"database/sql"
 	"fmt"
-	"log/slog"
 	"slices"
 	"time"
 
 	"mailquorum/coordinator/records/downtime"
 	"mailquorum/internal/cluster/canarysync"
-	"mailquorum/internal/panics"
 	"mailquorum/internal/roster"
 	"mailquorum/internal/sqlite"
 	"mailquorum/probes"
@@ -73,8 +71,6 @@ CREATE TABLE record (name TEXT PRIMARY KEY, rank BLOB NOT NULL, crc INTEGER NOT 
 type History struct {
 	backend
 	rowsPerInsert int // PostgreSQL pays per statement, SQLite per placeholder
-
-	log *slog.Logger // only of a file
 }
 
 // backend is SQLite or PostgreSQL. Both run the same queries.
@@ -86,87 +82,6 @@ type backend interface {
 	// Check reads a whole file and returns sqlite.ErrCorrupt if it is damaged.
 	Check() error
 	Close() error
-}
-
-// Open opens or creates the history at path; see internal/sqlite for its errors. It replaces
-// a damaged file with an empty one, which the agents' journals refill.
-func Open(path string, log *slog.Logger) (*History, error) {
-	file, err := sqlite.OpenOrDefer(path, schema)
-	if err != nil {
-		return nil, err
-	}
-	return newInFile(file, log), nil
-}
-
-// ReopenIfLost returns h, unless its file has shown damage or has been removed or replaced. Then it closes h, and
-// returns a history with a sound file, or an error like Open.
-func (h *History) ReopenIfLost(log *slog.Logger) (*History, error) {
-	file, ok := h.backend.(*sqlite.Database)
-	if !ok || !file.MustReopen() {
-		return h, nil
-	}
-
-	file, err := file.Reopen()
-	if err != nil {
-		return nil, err
-	}
-	return newInFile(file, log), nil
-}
-
-func newInFile(file *sqlite.Database, log *slog.Logger) *History {
-	if err := file.CorruptionError(); err != nil {
-		log.Error("the history was damaged: copying the agents' journals again", "err", err)
-	}
-	return &History{backend: file, rowsPerInsert: 8, log: log}
-}
-
-// Write runs fn in a transaction, and returns once its changes are on disk. A file runs fn in another goroutine, where
-// the caller cannot catch a panic. Write therefore rolls back, and returns panics.ErrBug.
-func (h *History) Write(fn func(*sql.Tx) error) error {
-	if _, isFile := h.backend.(*sqlite.Database); !isFile {
-		return h.backend.Write(fn)
-	}
-	return h.backend.Write(func(tx *sql.Tx) error {
-		return panics.Catch(h.log, func() error { return fn(tx) })
-	})
-}
-
-// file returns the SQLite file that holds the history, unless PostgreSQL does.
-func (h *History) file() (*sqlite.Database, bool) {
-	if d, ok := h.backend.(*database); ok && d.fallback.Load() != nil {
-		return d.fallback.Load().file()
-	}
-	file, ok := h.backend.(*sqlite.Database)
-	return file, ok
-}
-
-// IsInPostgres reports whether PostgreSQL holds the history, and not a file.
-func (h *History) IsInPostgres() bool {
-	_, isFile := h.file()
-	return !isFile
-}
-
-// DamageError returns the damage that made Open replace the file, or nil.
-func (h *History) DamageError() error {
-	if j, ok := h.file(); ok {
-		return j.CorruptionError()
-	}
-	return nil
-}
-
-// HasShownDamage reports whether the file in use has shown damage, so that ReopenIfLost would replace it. It does not
-// block.
-func (h *History) HasShownDamage() bool {
-	file, ok := h.file()
-	return ok && file.HasShownDamage()
-}
-
-// Writable returns the last known reason why the file cannot be written, or nil.
-func (h *History) Writable() error {
-	if j, ok := h.file(); ok {
-		return j.Writable()
-	}
-	return nil
 }
 
 // Entry is a verified journal entry with the agent that signed it.
@@ -241,6 +156,9 @@ func (h *History) putRows(tx *sql.Tx, rows []row) error {
 var isBetterSQL = `(` + outcomeRankSQL("excluded.outcome") + `, excluded.rev) > (` +
 	outcomeRankSQL("canary.outcome") + `, canary.rev)`
 
+// lacksEntrySQL lets a canary get its signed entry back, if it was copied from a file that had lost that.
+const lacksEntrySQL = `canary.crc = excluded.crc AND NOT EXISTS (SELECT 1 FROM entry WHERE entry.id = canary.id)`
+
 func outcomeRankSQL(outcome string) string {
 	return `CASE ` + outcome + ` WHEN 'in_flight' THEN 0 WHEN 'ambiguous' THEN 0 WHEN 'unknown' THEN 1 WHEN 'lost' THEN 1
 	WHEN 'delivered' THEN 3 WHEN 'junked' THEN 3 WHEN 'late' THEN 3 ELSE 2 END`
@@ -258,7 +176,7 @@ func putCanaries(tx *sql.Tx, rows []row) error {
 		DO UPDATE SET region = excluded.region, route = excluded.route, mailbox = excluded.mailbox, outcome = excluded.outcome,
 		  stage = excluded.stage, look = excluded.look, failed = excluded.failed, set_aside = excluded.set_aside, waited = excluded.waited,
 		  confirm = excluded.confirm, latency = excluded.latency, rev = excluded.rev, crc = excluded.crc
-		WHERE canary.node = excluded.node AND ` + isBetterSQL + ` RETURNING id`
+		WHERE canary.node = excluded.node AND (` + isBetterSQL + ` OR ` + lacksEntrySQL + `) RETURNING id`
 
 	var saved row
 	var entries []any
@@ -344,6 +262,8 @@ func (r *row) isIntact() bool {
 	return len(r.ID) == len(probes.ID{}) && r.CRC == sqlite.Sum(r.fields()...)
 }
 
+func (r *row) hasIntactEntry() bool { return r.RawCRC == sqlite.Sum(r.ID, r.Raw) }
+
 func (r *row) hasSameID(other row) bool { return bytes.Equal(r.ID, other.ID) }
 
 func (r *row) toDowntime() downtime.Canary {
@@ -370,10 +290,11 @@ func (r *row) toDowntime() downtime.Canary {
 }
 
 // putMark advances the mark, unless another coordinator is ahead. The mark goes back only
-// when the agent's journal was replaced.
+// when the agent's journal was replaced. It stays if the file was replaced since the request, and lacks the earlier
+// entries.
 func putMark(tx *sql.Tx, from Batch, now time.Time) error {
 	known, _, err := readMark(tx, from.Node)
-	if err != nil {
+	if err != nil || known == 0 && from.After > 0 {
 		return err
 	}
 
@@ -393,7 +314,7 @@ func putMark(tx *sql.Tx, from Batch, now time.Time) error {
 // for an unknown agent or a damaged row, so that everything is copied again.
 func (h *History) Mark(node string) (upto int64, at time.Time, err error) {
 	upto, at, err = readMark(h.DB(), node)
-	return upto, at, h.noteDamage(err)
+	return upto, at, h.NoteDamage(err)
 }
 
 func readMark(db querier, node string) (upto int64, at time.Time, err error) {

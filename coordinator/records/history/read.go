@@ -29,9 +29,12 @@ func (h *History) FindCanary(id probes.ID) (c probes.Canary, ok bool, err error)
 		return c, false, nil
 	}
 	if err != nil {
-		return c, false, h.noteDamage(err)
+		return c, false, h.NoteDamage(err)
 	}
 	c, err = decodeEntry(id[:], raw, crc)
+	if crc != sqlite.Sum(id[:], raw) {
+		h.noteDamagedRow("entry")
+	}
 	return c, err == nil, err
 }
 
@@ -57,7 +60,7 @@ func (h *History) ReadAll(from, to time.Time, f func(Row)) (damaged int, err err
 	const nextService = `SELECT coalesce(min(service), '') FROM canary WHERE service > $1` // DISTINCT would read all rows
 	for service := ""; ; {
 		if err := h.DB().QueryRow(nextService, service).Scan(&service); err != nil || service == "" {
-			return damaged, h.noteDamage(err)
+			return damaged, h.NoteDamage(err)
 		}
 
 		n, err := h.readRows(inPeriod, service, from, to, f)
@@ -109,7 +112,7 @@ func (h *History) ReadOutcomes(service string, from, to time.Time, f func(downti
 			f(r.toDowntime())
 		}
 	})
-	return h.noteDamage(err)
+	return h.NoteDamage(err)
 }
 
 // ReadWithScans is ReadOutcomes, but also passes the records of the times in which a mailbox was not read or a region
@@ -193,7 +196,12 @@ func (h *History) forEachDetailed(clause string, args []any, f func(*row)) error
 	const query = `SELECT ` + rowColumns + `, raw, coalesce(raw_crc, 0)
 		FROM canary LEFT JOIN entry ON entry.id = canary.id AND entry.node = canary.node WHERE `
 	var r row
-	return h.read(query+clause, args, append(r.columns(), &r.Raw, &r.RawCRC), func() { f(&r) })
+	return h.read(query+clause, args, append(r.columns(), &r.Raw, &r.RawCRC), func() {
+		if !r.isIntact() || r.Raw != nil && !r.hasIntactEntry() {
+			h.noteDamagedRow("canary")
+		}
+		f(&r)
+	})
 }
 
 // parseOutcome returns probes.Unknown for a damaged name.
@@ -211,16 +219,7 @@ type querier interface {
 
 // read is forEachRow outside of a transaction.
 func (h *History) read(query string, args, columns []any, f func()) error {
-	return h.noteDamage(forEachRow(h.DB(), query, args, columns, f))
-}
-
-// noteDamage remembers if the error of a query says that the file is damaged. It returns the error, with advice if so.
-func (h *History) noteDamage(err error) error {
-	if file, ok := h.file(); !ok || !file.NoteDamage(err) {
-		return err
-	}
-	return fmt.Errorf("%w. Reload mailquorum on this host, so that it puts history.db aside and starts an empty one. "+
-		"A single host needs its backup to get its past back: see \"Backup and restore\" in the runbook", err)
+	return h.NoteDamage(forEachRow(h.DB(), query, args, columns, f))
 }
 
 // forEachRow runs a query. For each row it scans into columns and calls f.
@@ -233,6 +232,9 @@ func forEachRow(db querier, query string, args, columns []any, f func()) error {
 
 	for rows.Next() {
 		if err := rows.Scan(columns...); err != nil {
+			if rows.Err() == nil { // a column has a value that its type forbids
+				err = fmt.Errorf("%w: %w", sqlite.ErrCorrupt, err)
+			}
 			return fmt.Errorf("reading the history: %w", err)
 		}
 		f()

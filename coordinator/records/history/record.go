@@ -15,6 +15,17 @@ type Record struct {
 	Body []byte // opaque to the history
 }
 
+// storedRecord is a record with its checksum.
+type storedRecord struct {
+	Record
+	crc int64
+}
+
+const recordColumns = `name, rank, body, crc`
+
+func (r *storedRecord) columns() []any { return []any{&r.Key, &r.Rank, &r.Body, &r.crc} }
+func (r *storedRecord) isIntact() bool { return r.crc == sqlite.Sum(r.Key, r.Rank, r.Body) }
+
 // PutRecord saves a record, unless the history has a better one.
 func (h *History) PutRecord(r Record) error {
 	return h.Write(func(tx *sql.Tx) error {
@@ -36,14 +47,14 @@ func (h *History) ListRanks() (map[string][]byte, error) {
 }
 
 // ReadRecord returns a record, or the zero one. It deletes a damaged record, so that it is copied again.
-func (h *History) ReadRecord(key string) (r Record, err error) {
-	const query = `SELECT name, rank, body, crc FROM record WHERE name = $1`
-	var crc int64
-	err = h.read(query, []any{key}, []any{&r.Key, &r.Rank, &r.Body, &crc}, func() {})
-	if err != nil || r.Key == "" || crc == sqlite.Sum(r.Key, r.Rank, r.Body) {
-		return r, err
+func (h *History) ReadRecord(key string) (Record, error) {
+	var r storedRecord
+	err := h.read(`SELECT `+recordColumns+` FROM record WHERE name = $1`, []any{key}, r.columns(), func() {})
+	if err != nil || r.Key == "" || r.isIntact() {
+		return r.Record, err
 	}
 
+	h.noteDamagedRow("record")
 	return Record{}, h.Write(func(tx *sql.Tx) error {
 		_, err := tx.Exec(`DELETE FROM record WHERE name = $1`, key)
 		return err

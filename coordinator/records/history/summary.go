@@ -149,11 +149,13 @@ func (h *History) summarizeDay(tx *sql.Tx, d dayOf) error {
 	s := summary{Service: d.service, Start: d.start}
 	var canaries []downtime.Canary
 	err = forEachCanary(tx, d.service, d.start, d.start+day, func(r *row) {
-		if r.isIntact() {
-			s.Canaries++
-			s.Hours[r.Sent%day/hour] += r.CRC
-			canaries = append(canaries, r.toDowntime())
+		if !r.isIntact() {
+			h.noteDamagedRow("canary")
+			return
 		}
+		s.Canaries++
+		s.Hours[r.Sent%day/hour] += r.CRC
+		canaries = append(canaries, r.toDowntime())
 	})
 	if err != nil {
 		return err
@@ -174,24 +176,47 @@ func putSummary(tx *sql.Tx, s summary, condition string) error {
 	return err
 }
 
+// putFullerSummary saves the summary of an old day from another history, if it is of more canaries than ours. That
+// history may have deleted them.
+func (h *History) putFullerSummary(s summary) error {
+	return h.Write(func(tx *sql.Tx) error {
+		return putSummary(tx, s, `(summary.canaries, summary.digest) < (excluded.canaries, excluded.digest)`)
+	})
+}
+
+// storedSummary is a summary's row.
+type storedSummary struct {
+	dayOf
+	body []byte
+	crc  int64
+}
+
+const summaryColumns = `service, start, body, crc`
+
+func (r *storedSummary) columns() []any { return []any{&r.service, &r.start, &r.body, &r.crc} }
+
+// decode returns false if the row is damaged.
+func (r *storedSummary) decode() (s summary, ok bool) {
+	ok = r.crc == sqlite.Sum(r.body) && wire.Unmarshal(r.body, &s) == nil
+	return s, ok && r.dayOf == dayOf{s.Service, s.Start}
+}
+
 // readSummaries calls f with the summaries that an SQL clause selects. It counts damaged ones,
 // and has them made anew or copied.
 func (h *History) readSummaries(clause string, args []any, f func(summary)) (int, error) {
-	var d dayOf
+	var stored storedSummary
 	var damaged []dayOf
-	var body []byte
-	var crc int64
-	query := `SELECT service, start, body, crc FROM summary WHERE canaries > 0 AND ` + clause
-	err := h.read(query, args, []any{&d.service, &d.start, &body, &crc}, func() {
-		var s summary
-		if crc != sqlite.Sum(body) || wire.Unmarshal(body, &s) != nil {
-			damaged = append(damaged, d)
-			return
+	query := `SELECT ` + summaryColumns + ` FROM summary WHERE canaries > 0 AND ` + clause
+	err := h.read(query, args, stored.columns(), func() {
+		if s, ok := stored.decode(); ok {
+			f(s)
+		} else {
+			damaged = append(damaged, stored.dayOf)
 		}
-		f(s)
 	})
 
 	for _, d := range damaged {
+		h.noteDamagedRow("summary")
 		_ = h.Write(func(tx *sql.Tx) error { // if it fails, the next reader tries again
 			const reset = `UPDATE summary SET stale = 1, canaries = 0, digest = 0 WHERE service = $1 AND start = $2`
 			_, err := tx.Exec(reset, d.service, d.start)

@@ -5,7 +5,6 @@ import (
 	"testing"
 	"time"
 
-	"mailquorum/internal/sqlite"
 	"mailquorum/probes"
 )
 
@@ -35,7 +34,8 @@ func fillTables(t *testing.T, h *History) {
 	if err := errors.Join(h.Take(batch, end), h.Summarize(), h.PutRecord(record)); err != nil {
 		t.Fatal(err)
 	}
-	if file, ok := h.backend.(*sqlite.Database); ok {
+	if f, ok := h.file(); ok {
+		file := f.db.Load()
 		if _, err := file.NextBoot(); err != nil {
 			t.Fatal(err)
 		}

@@ -40,7 +40,7 @@ type NodeState struct {
 
 	HasDamagedFile bool `cbor:"30,keyasint,omitempty"` // a damaged database is on its disk
 
-	// IsHistoryDamaged says that such a database is the history, and has not been replaced yet. Release 0.7.0 ignores it,
+	// IsHistoryDamaged says that its history has damage that it cannot repair. Release 0.7.0 ignores it,
 	// and keeps the ticket open for HasDamagedFile.
 	IsHistoryDamaged bool `cbor:"33,keyasint,omitempty"`
 

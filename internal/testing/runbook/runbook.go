@@ -10,7 +10,7 @@ import (
 
 var shellBlock = regexp.MustCompile("(?s)```sh\n(.*?)```")
 
-// BackupAndRestore returns the two shell scripts of that section in the runbook at a path. It ends the test if they are
+// BackupAndRestore returns the two blocks of commands of that section in the runbook at a path. It ends the test if they are
 // missing.
 func BackupAndRestore(t testing.TB, path string) (backup, restore string) {
 	t.Helper()
