@@ -82,6 +82,18 @@ func (o *outage) findLeftBehind(service string, own verdict.Own) (verdict.Findin
 	return f, isKnown || isNew
 }
 
+// mayDomainStillFail reports whether a domain's own mail has only failed since the incident began, and the arrivals of
+// other domains are no reason to think that it is repaired: they do not prove that for the group yet, or it has failed
+// again since the group's outage. Within two deadlines, such a domain either works or is left behind.
+func (o *outage) mayDomainStillFail() bool {
+	ended := o.lastSuspicionEnd()
+	return slices.ContainsFunc(o.listInGroups(), func(service string) bool {
+		v := o.verdict(service)
+		failsAgain := v.Own.Stuck.After(ended) && o.now.Sub(v.Own.Stuck) < 2*o.timing.Deadline
+		return o.hasOnlyFailed(service) && (v.Proof.Lacks(o.now) || failsAgain)
+	})
+}
+
 // listUntried returns the services in the incident's groups that have had no arrival since the group's trouble.
 func (o *outage) listUntried() []string {
 	return slices.DeleteFunc(o.listInGroups(), func(service string) bool { return !o.verdict(service).Own.IsUnproven })

@@ -65,4 +65,18 @@ func (m *mail) addCourse(f *findings, t reach.Trouble, c reach.Course, group fin
 		return p.from <= t.Until.UnixMilli()
 	})
 	f.working = union(f.working, trouble.within(convert(c.Works...)))
+
+	// The other domains speak for this one only in the downtime with which the trouble began. Later it may work already.
+	isFirst := func(p period) bool { return p.from <= t.From.Add(m.timing.Deadline).UnixMilli() }
+	for _, w := range c.Works {
+		from, doubted := t.From.UnixMilli(), trouble
+		for _, earlier := range m.sentIn(period{from, w.From.UnixMilli()}) {
+			if earlier.HasFailed {
+				from, doubted = max(from, earlier.arrival(), earlier.sent+m.scale(signLength)), periods{m.window}
+			}
+		}
+		var wait periods
+		wait.add(from, w.From.UnixMilli())
+		f.unsure = union(f.unsure, wait.within(doubted).without(group.down.keep(isFirst)))
+	}
 }
