@@ -89,9 +89,7 @@ func (s *scope) waitingGap(b *blockage, alertAfter time.Duration) time.Duration 
 	switch {
 	case isShort && b.common.kind != absent:
 		return s.timing.Scale(shortRefusalGap)
-	case isShort && s.countSparedTurns() > 0: // hourlyLimit leaves room for one
-		return alertAfter / 2
-	case isShort:
+	case isShort && s.countSparedTurns() == 0: // or else hourlyLimit leaves no room
 		return alertAfter / holdSamples
 	case b.common.kind != absent, slices.ContainsFunc(s.routes.Members(), mayHaveBounced):
 		return s.timing.Scale(refusalGap)
@@ -117,7 +115,7 @@ func (s *scope) countSparedTurns() int {
 	}
 
 	scheduled := int(s.timing.Scale(time.Hour)/service.Interval) + 1
-	toAlert := (s.runNeeded(false) + 1) * s.voters.Len() // with those that date it, and one between instead of the first
+	toAlert := (s.runNeeded(false)+1)*s.voters.Len() - 1 // with those that date it, but not the first
 	excess := scheduled + toAlert + leastProof - hourlyLimit*s.routes.Len()
 	if turns := int(s.timing.Scale(maxTurnWait) / service.Interval); excess > 0 && excess <= turns {
 		return turns
