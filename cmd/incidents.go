@@ -40,12 +40,15 @@ func newIncidents() *cobra.Command {
 				return err
 			}
 
-			now, err := c.askTime(cmd.Context())
-			if err != nil {
+			var status api.Status
+			if _, err := c.get(cmd.Context(), "api/v1/status", &status); err != nil {
 				return err
 			}
+			for i, in := range all {
+				all[i] = status.WithRecovery(in)
+			}
 			return writeOutput(cmd.OutOrStdout(), output, raw, func(w io.Writer) {
-				writeIncidents(w, all, now.Location())
+				writeIncidents(w, all, api.LoadZone(status.Zone))
 				if len(all) > 0 {
 					fmt.Fprintln(w, "\nThe counts of test messages include the follow-ups.")
 				}
@@ -74,11 +77,13 @@ func newIncidentsShow() *cobra.Command {
 				return c.noIncident(cmd.Context(), args[0], err)
 			}
 
-			now, err := c.askTime(cmd.Context())
-			if err != nil {
+			var status api.Status
+			if _, err := c.get(cmd.Context(), "api/v1/status", &status); err != nil {
 				return err
 			}
-			return writeOutput(cmd.OutOrStdout(), output, raw, func(w io.Writer) { writeIncident(w, in, now.Location()) })
+			return writeOutput(cmd.OutOrStdout(), output, raw, func(w io.Writer) {
+				writeIncident(w, status.WithRecovery(in), api.LoadZone(status.Zone))
+			})
 		},
 	}
 
@@ -155,11 +160,13 @@ func formatCounts(t api.Tally) string {
 }
 
 func describeState(i api.Incident) string {
-	if i.IsFalseAlarm() {
+	switch {
+	case i.IsFalseAlarm():
 		return "false alarm"
-	}
-	if i.State == api.IncidentRecovering {
+	case i.IsClosing():
 		return "closing"
+	case i.State == api.IncidentRecovering:
+		return string(api.IncidentOpen)
 	}
 	return string(i.State)
 }

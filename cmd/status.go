@@ -135,6 +135,7 @@ func writeStatus(w io.Writer, s api.Status, withRegions bool) {
 		fmt.Fprintf(w, "\n%s has closed with a backlog.\nConcerns: %s\n%s\n",
 			in.ID, wording.AffectedDomains(domains, in), wording.DescribeBacklog(in, s.Now))
 	}
+	writeTickets(w, s)
 	writeSilences(w, domains, s)
 	writeAnnouncements(w, domains, s)
 	for _, l := range s.Orphaned {
@@ -185,7 +186,11 @@ func writeProblems(w io.Writer, domains []api.Domain) {
 		if worst.State != api.Up && len(worst.Suspects) > 0 {
 			text += " The problem is at " + wording.FormatProviders(worst.Suspects) + "."
 		}
-		if first, _ := blame.CallFirst(worst.Suspects); worst.IsFailing() && len(worst.Suspects) > 1 {
+		switch first, _ := blame.CallFirst(worst.Suspects); {
+		case !worst.IsFailing():
+		case worst.OwnServer != "":
+			text += " Check your own server " + worst.OwnServer + "."
+		case len(worst.Suspects) > 1:
 			text += " Call " + wording.NameContact(first) + " first."
 		}
 
@@ -210,6 +215,9 @@ func writeServiceDetails(w io.Writer, s api.Status, d api.Domain, all bool) {
 
 		if v.State == api.Recovering && v.Incident != "" {
 			waits := cmp.Or(v.Waits, "waiting for the regions to confirm the recovery")
+			if slices.ContainsFunc(s.Incidents, func(in api.Incident) bool { return in.ID == v.Incident && in.IsOpenElsewhere }) {
+				waits = "waiting for other mail to work again"
+			}
 			fmt.Fprintf(w, "\n%s is working again. %s stays open, %s.\n", name, v.Incident, waits)
 		} else if v.State == api.NotConfirmed && v.Waits != "" {
 			fmt.Fprintf(w, "\n%s stays open, %s.\n", v.Incident, v.Waits)
@@ -245,6 +253,18 @@ func writeOpenIncidents(w io.Writer, s api.Status, domains []api.Domain) {
 		if in.HasBacklog() {
 			fmt.Fprintln(w, wording.DescribeBacklog(in, s.Now))
 		}
+	}
+}
+
+// writeTickets lists the open tickets that have no incident.
+func writeTickets(w io.Writer, s api.Status) {
+	for _, due := range s.Due {
+		if due.Summary != "" {
+			fmt.Fprintf(w, "\nOpen ticket: %s\n", due.Summary)
+		}
+	}
+	for _, summary := range s.MonitorTickets {
+		fmt.Fprintf(w, "\nOpen ticket: %s\n", summary)
 	}
 }
 

@@ -164,3 +164,43 @@ func TestStatusNamesAnAlertThatNobodyAccepts(t *testing.T) {
 		}
 	}
 }
+
+func TestStatusHidesNoTicketAndSendsNobodyToTheirOwnDomain(t *testing.T) {
+	own := roster.Provider{Kind: roster.Mailbox, Name: "example.com"}
+	s := api.Status{
+		Services: []api.Service{{
+			Name: "example.com-inbound", State: api.Down, OwnServer: "mail.example.com",
+			Path:     &roster.Path{Domain: "example.com", Direction: roster.Inbound},
+			Suspects: []roster.Provider{{Kind: roster.Outside, Name: "ses"}, own},
+		}},
+		Due:            []api.Due{{Summary: "Microsoft has declared an incident."}},
+		MonitorTickets: []string{"The chat room refuses our messages."},
+	}
+	print := func() string {
+		var out strings.Builder
+		writeStatus(&out, s, false)
+		return out.String()
+	}
+
+	for _, want := range []string{
+		"Check your own server mail.example.com.", "Open ticket: Microsoft has declared", "Open ticket: The chat room",
+	} {
+		if got := print(); !strings.Contains(got, want) || strings.Contains(got, "Call ") {
+			t.Errorf("want %q, and nobody to call:\n%s", want, got)
+		}
+	}
+	if s.Services[0].OwnServer = ""; !strings.Contains(print(), "Call example.com first.") {
+		t.Errorf("a company is not to be called:\n%s", print())
+	}
+}
+
+func TestAnIncidentIsClosingOnlyIfAllItsMailWorks(t *testing.T) {
+	in := api.Incident{ID: "delivery/acme/1", Subject: "delivery/acme", State: api.IncidentRecovering, Services: []string{"a"}}
+	in.Inferred = map[string]api.Inference{"b": {From: "a"}}
+	for state, want := range map[api.State]string{api.Up: "closing", api.NotConfirmed: "open", api.Suspected: "open"} {
+		s := api.Status{Services: []api.Service{{Name: "a", State: api.Recovering, Incident: in.ID}, {Name: "b", State: state}}}
+		if got := describeState(s.WithRecovery(in)); got != want {
+			t.Errorf("while an inferred domain is %s, the incident is %s, want %s", state, got, want)
+		}
+	}
+}

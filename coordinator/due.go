@@ -39,6 +39,17 @@ func (c *Coordinator) withDue(st api.Status) api.Status {
 	return st
 }
 
+// listMonitorTickets returns the summaries of the open tickets that name no service.
+func (c *Coordinator) listMonitorTickets() (summaries []string) {
+	for _, j := range c.notifier.openTickets() {
+		var e notify.Event
+		if json.Unmarshal(j.Event, &e) == nil && len(e.Services) == 0 && !slices.Contains(summaries, e.Summary) {
+			summaries = append(summaries, e.Summary)
+		}
+	}
+	return summaries
+}
+
 // groupDueServices returns the services of a status that an incident's open alert or ticket is about, by their level.
 func groupDueServices(st api.Status, in api.Incident) map[api.Level][]string {
 	byLevel := map[api.Level][]string{}

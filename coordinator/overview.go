@@ -88,7 +88,11 @@ type dayOfMail struct {
 
 // Overview returns the Status with the providers' notices, and the recent mail of its detailed services. It waits
 // for the history for at most two seconds, and sets NoHistory if it has to do without.
-func (c *Coordinator) Overview() api.Status { return c.withMail(c.withDue(c.withNotices(c.Status()))) }
+func (c *Coordinator) Overview() api.Status {
+	st := c.withMail(c.withDue(c.withNotices(c.Status())))
+	st.MonitorTickets = c.listMonitorTickets()
+	return st
+}
 
 // DomainOverview is Overview with only the services of one api.Service.Domain. Its incidents and
 // silences are still those of all.

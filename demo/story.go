@@ -133,6 +133,11 @@ func (s *story) playOneRegion(ctx context.Context) error {
 		return err
 	}
 
+	st := s.w.Hosts[pageRegion].Parts().Coordinator.Overview()
+	headline, detail := wording.StatusHeadline(st, st.Domains())
+	s.say("The status page says:")
+	s.quote(headline + ". " + detail)
+
 	s.w.CutFromTenant(cluster.CutRegion, false)
 	isBack := func() bool { return s.w.IsShownByAll(cluster.IsUpEverywhere) }
 	if err := cluster.Await(ctx, cluster.CutRegion+" is back", isBack); err != nil {

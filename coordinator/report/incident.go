@@ -94,6 +94,9 @@ func incidentLinks(r api.Report) []Link {
 		{"Text for a support case", WithDomain("support/"+id, r.Domain)},
 		{"Test messages as CSV", WithDomain("api/v1/canaries/"+id, r.Domain)},
 	}
+	if r.Incident.IsOutvoted() { // the provider's mail works
+		links = slices.Delete(links, 1, 2)
+	}
 	if r.Domain != "" {
 		month := api.MonthOf(r.Incident.Onset.In(r.Now.Location()))
 		return append(links, Link{"SLA report", WithDomain("sla/"+month.String(), r.Domain)})
@@ -129,7 +132,7 @@ func incidentDetails(r api.Report) (details []Section) {
 	if len(in.Notices) > 0 {
 		details = append(details, noticeSection(r))
 	}
-	if traces := traceSection(r); len(traces.Table.Rows) > 0 {
+	if traces := traceSection(r); len(traces.Table.Rows) > 0 && !in.IsOutvoted() {
 		details = append(details, traces)
 	}
 	details = append(details, timelineSection(r), mailTableSection(r))

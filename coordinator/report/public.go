@@ -27,6 +27,7 @@ func NewPublicSLAReport(period api.Period, all []api.SLA, titles map[string]stri
 
 	domain := newDomainAccounts("", shown)
 	d := Document{Title: "Uptime report for " + wording.PeriodName(period), About: describeBasis(domain.accounts)}
+	d.Links = []Link{{"Email status", ""}}
 	if !slices.ContainsFunc(shown, isMeasured) {
 		d.Summary = []Section{{Title: "Overview", Text: []string{"Nothing was measured in that time."}}}
 		return d

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"mailquorum/internal/api"
+	"mailquorum/internal/decision/verdict"
 	"mailquorum/internal/instant"
 	"mailquorum/internal/roster"
 )
@@ -73,6 +74,10 @@ func (r Reader) narrow(in api.Incident) api.Incident {
 			Backlogs:      in.BacklogsOf(services),
 		},
 	}
+	if in.IsOutvoted() {
+		own.DownRegions = in.DownRegions
+	}
+	own.Refused = filter(services, func(service string) bool { return sharesRefusal(in, service) })
 	if in.IsFalseAlarm() {
 		own.FalseAlarm = &api.Remark{Kind: api.FalseAlarm} // without its author and reason
 	}
@@ -90,6 +95,12 @@ func (r Reader) narrow(in api.Incident) api.Incident {
 		own.Summary = summarizeRoutes(in, domain, hit, isShared)
 	}
 	return own
+}
+
+// sharesRefusal reports whether a service has no test message in trouble, and the mail tested for it was refused.
+func sharesRefusal(in api.Incident, service string) bool {
+	m, tested := in.MailByService[service], in.Inferred[service].From
+	return m.Sent == m.OnTime+m.Unknown && tested != "" && in.ConditionOf(tested) == verdict.Refused
 }
 
 // summarizeRoutes returns the title of one domain's part in a ticket about routes, or "" if that is not known. The

@@ -73,6 +73,7 @@ type Public struct {
 	Incidents   []api.Incident         // at most maxPublicIncidents, with only what a quorum saw
 	Updates     []api.Remark           // that people have written for the reader
 	FalseAlarms map[string][]api.Range // by service
+	Untested    []string               // the IDs of those Incidents that began before some of their mail was first tested
 }
 
 const maxPublicIncidents = 20
@@ -91,16 +92,76 @@ func (r Reader) ForPublic(all []api.Incident, updates []api.Remark) Public {
 				p.FalseAlarms[service] = append(p.FalseAlarms[service], api.Range{From: in.Onset, To: in.Closed})
 			}
 		case in.IsDelivery() && (hasAlerted || hasUpdate) && len(p.Incidents) < maxPublicIncidents:
-			if own, ok := r.forPage(in.Confirmed(), r.Domain == ""); ok {
-				if in.IsWidespread() {
-					own.Timeline = withOwnRecovery(own)
-					own = r.withoutUnprovenRecovery(own)
-				}
-				p.Incidents = append(p.Incidents, r.Status.WithRecovery(own))
+			in, untested := in.Confirmed(), r.listUntested(in)
+			reader := r
+			if r.Domain != "" && !hasUpdate {
+				reader = r.withoutBystanders(in, untested)
 			}
+
+			own, ok := reader.forPage(in, r.Domain == "")
+			if !ok {
+				continue
+			}
+			if in.IsWidespread() {
+				own.Timeline = withOwnRecovery(own)
+				own = r.withoutUnprovenRecovery(own)
+			}
+			if r.Domain != "" && slices.ContainsFunc(untested, reader.has) {
+				p.Untested = append(p.Untested, in.ID)
+			}
+			p.Incidents = append(p.Incidents, r.Status.WithRecovery(own))
 		}
 	}
 	return p
+}
+
+// listUntested returns the reader's services that share none of an incident's downtime, because their tests had not
+// begun. Their bars and reports do not have it.
+func (r Reader) listUntested(in api.Incident) (services []string) {
+	for _, s := range r.Status.Services {
+		inference := in.Inferred[s.Name]
+		isShared := func(span api.Span) bool {
+			_, ok := inference.Shares(span)
+			return ok && span.State != api.Unknown
+		}
+		isLate := inference.IsUntested || !inference.Since.IsZero()
+		if isLate && !slices.Contains(in.Services, s.Name) && !slices.ContainsFunc(in.SpansOf(inference.From), isShared) {
+			services = append(services, s.Name)
+		}
+	}
+	return services
+}
+
+// withoutBystanders returns the reader without its untested services, once the incident has closed and left them no
+// mail to wait for.
+func (r Reader) withoutBystanders(in api.Incident, untested []string) Reader {
+	if in.Closed.IsZero() || untested == nil {
+		return r
+	}
+
+	backlogs := in.BacklogsOf(untested)
+	r.Status.Services = filter(r.Status.Services, func(s api.Service) bool {
+		return !slices.Contains(untested, s.Name) || !backlogs[s.Name].IsOver()
+	})
+	return r
+}
+
+// WithRecoveries returns services as their part of some incidents has them. An inferred service leaves the monitor's
+// open incident as soon as its mail works. Its users were told of the trouble, and their mail may still be waiting, so
+// it is recovering until the close, as one is whose own test messages have failed.
+func WithRecoveries(services []api.Service, incidents []api.Incident) []api.Service {
+	services = slices.Clone(services)
+	for _, in := range incidents {
+		if !in.IsDelivery() || !in.Closed.IsZero() {
+			continue
+		}
+		for i, s := range services {
+			if s.State == api.Up && s.Incident == "" && in.Affects(s.Name) && in.LeftAt(s.Name).IsZero() {
+				services[i].State, services[i].Incident = api.Recovering, in.ID
+			}
+		}
+	}
+	return services
 }
 
 // ForOperator returns the reader's part of an incident, or false if it has none. The monitor's own team also sees when
@@ -233,8 +294,9 @@ func addInferred(out *api.Incident, in api.Incident, s api.Service) {
 		tested = s.Name
 	}
 	for _, span := range in.SpansOf(tested) {
+		span, isShared := in.Inferred[s.Name].Shares(span)
 		span.Service, span.IsInferred = s.Name, span.IsInferred || tested != s.Name
-		if span, ok := span.Until(in.LeftAt(s.Name)); ok {
+		if span, ok := span.Until(in.LeftAt(s.Name)); ok && isShared {
 			out.Spans = append(out.Spans, span)
 		}
 	}

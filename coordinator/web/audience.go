@@ -32,6 +32,7 @@ func readAudience(source Source, opt Options, domain string) (audience, error) {
 	st.Announcements = reader.SelectRemarks(st.Announcements)
 	a := audience{status: st, about: opt.Services, domain: domain, days: reader.Days}
 	a.Public = reader.ForPublic(source.Incidents(), source.Updates())
+	a.status.Services = view.WithRecoveries(st.Services, a.Incidents)
 	return a, nil
 }
 

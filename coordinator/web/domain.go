@@ -17,6 +17,7 @@ import (
 
 // domainPart is what only the page of one domain has.
 type domainPart struct {
+	OwnTitle string // from the file; may be empty
 	Name     string
 	Warnings string // unless the top of the page has them
 	Paths    []domainPath

@@ -3,6 +3,7 @@ package web
 import (
 	"html"
 	"io"
+	"strings"
 	"time"
 
 	"github.com/gorilla/feeds"
@@ -21,7 +22,7 @@ func writeFeed(w io.Writer, v publicView) error {
 	format := func(t time.Time) string { return t.In(v.Now.Location()).Format("2 Jan, 15:04:05 MST") }
 
 	for _, a := range v.Announcements {
-		content := "<p>" + html.EscapeString(a.Text) + "</p>"
+		content := paragraph(a.Text)
 		feed.Add(&feeds.Item{Id: id + ":" + a.ID, Title: a.Title, Link: feed.Link, Updated: a.Made, Content: content})
 	}
 
@@ -33,13 +34,13 @@ func writeFeed(w io.Writer, v publicView) error {
 	for _, in := range v.Incidents {
 		var content string
 		if in.Outcome != "" {
-			content = "<p>" + html.EscapeString(in.Outcome) + "</p>"
+			content = paragraph(in.Outcome)
 		}
 		for _, u := range in.Updates {
 			if !u.Corrected.IsZero() {
 				u.Text += " (corrected at " + format(u.Corrected) + ")"
 			}
-			content += "<p>" + format(u.At) + ": " + html.EscapeString(u.body()) + "</p>"
+			content += paragraph(format(u.At) + ": " + u.body())
 		}
 		feed.Add(&feeds.Item{
 			Id:      id + ":" + in.ID,
@@ -53,4 +54,9 @@ func writeFeed(w io.Writer, v publicView) error {
 	atom := (&feeds.Atom{Feed: &feed}).AtomFeed()
 	atom.Id = id // the default is the link, which may be relative
 	return feeds.WriteXML(atom, w)
+}
+
+// paragraph returns a text as HTML, with its line breaks.
+func paragraph(text string) string {
+	return "<p>" + strings.ReplaceAll(html.EscapeString(text), "\n", "<br>") + "</p>"
 }

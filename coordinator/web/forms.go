@@ -259,7 +259,7 @@ func (s *server) addIncidentForms(p *actPage, in api.Incident, domains []api.Dom
 func (s *server) listDomainChoices(domains []api.Domain) (list []choice) {
 	for _, d := range domains {
 		c := choice{Value: d.Name, Label: d.Name}
-		if title := titleOf(d, s.Services); title != d.Name {
+		if title := s.ownTitle(d); title != "" {
 			c.Label += " (" + title + ")"
 		}
 		list = append(list, c)

@@ -63,7 +63,9 @@ func (s *server) showIncident(w http.ResponseWriter, r *http.Request) error {
 	}
 
 	p.Answer = s.answerIncident(p.frame, st, in)
-	p.Paths = drawIncidentPaths(st.Domains(), in)
+	if !in.IsOutvoted() { // no provider on the path is at fault
+		p.Paths = drawIncidentPaths(st.Domains(), in)
+	}
 	p.Decision = s.newDecisionForm(p.Root, in)
 	p.Title = p.Answer.Headline
 	p.Tone = p.Answer.Tone

@@ -30,7 +30,8 @@ type domainList struct {
 	Names           []domainName
 }
 
-type domainName struct{ Name, Link, Title string }
+// domainName is an entry of a list. Title is "" unless the domain has one, and State unless it is in trouble.
+type domainName struct{ Name, Link, Title, State string }
 
 // listKind is what the domains of one list have in common.
 type listKind struct {
@@ -44,7 +45,7 @@ func (s *server) describeOverview(
 ) *overviewPart {
 	view = view.with(cmp.Or(view.period, periods[0]), view.At)
 	wanted := strings.ToLower(view.Find[strings.LastIndex(view.Find, "@")+1:]) // people paste a user's address
-	isFound := func(d api.Domain) bool { return strings.Contains(strings.ToLower(d.Name), wanted) }
+	isFound := func(d api.Domain) bool { return strings.Contains(strings.ToLower(d.Name+" "+s.ownTitle(d)), wanted) }
 	found := slices.DeleteFunc(slices.Clone(domains), func(d api.Domain) bool { return !isFound(d) })
 
 	p := &overviewPart{lanesCard: lanesCard{View: view}, Domains: len(domains), Found: len(found)}
@@ -53,6 +54,7 @@ func (s *server) describeOverview(
 		return p
 	}
 	p.Lists = listDomains(st, found, view)
+	s.addTitles(p.Lists, found)
 
 	hasNoneFound := func(g []api.Domain) bool { return !slices.ContainsFunc(g, isFound) }
 	above, below := chooseGroups(slices.DeleteFunc(groupDomains(domains), hasNoneFound))
@@ -79,6 +81,26 @@ func (s *server) describeOverview(
 	return p
 }
 
+// ownTitle returns the title that the file gives a domain or a single route, or "".
+func (s *server) ownTitle(d api.Domain) string {
+	if title := titleOf(d, s.Services); title != d.Name {
+		return title
+	}
+	return ""
+}
+
+func (s *server) addTitles(lists []domainList, domains []api.Domain) {
+	titles := map[string]string{}
+	for _, d := range domains {
+		titles[d.Name] = s.ownTitle(d)
+	}
+	for _, list := range lists {
+		for i, name := range list.Names {
+			list.Names[i].Title = titles[name.Name]
+		}
+	}
+}
+
 // listDomains sorts domains into lists, the worst first. They must be in the order of api.Status.Domains.
 func listDomains(st api.Status, domains []api.Domain, view viewedTime) (lists []domainList) {
 	sorter := newListSorter(st)
@@ -88,7 +110,7 @@ func listDomains(st api.Status, domains []api.Domain, view viewedTime) (lists []
 
 		slices.SortFunc(alike, func(a, b api.Domain) int { return cmp.Compare(a.Name, b.Name) })
 		for _, d := range alike {
-			name := domainName{Name: d.Name, Link: "?domain=" + url.QueryEscape(d.Name), Title: wording.DomainState(d)}
+			name := domainName{Name: d.Name, Link: "?domain=" + url.QueryEscape(d.Name), State: wording.DomainState(d)}
 			if view.Domain = d.Name; !view.IsLive() {
 				name.Link = view.Link()
 			}

@@ -204,3 +204,19 @@ func TestAnUntriedDomainIsNotSaidToWorkAgain(t *testing.T) {
 	f.status.Incidents = nil
 	wantPage(t, f, "/", "It is unknown whether mail works for d0.test", "they have sent none since an outage")
 }
+
+func TestOverviewShowsAndFindsTitles(t *testing.T) {
+	f := domainOutage(3)
+	opt := optionsOf(f)
+	for name, info := range opt.Services {
+		if info.DomainName == "d1.test" {
+			info.Domain = "Harbour Dental"
+			opt.Services[name] = info
+		}
+	}
+
+	for _, path := range []string{"/?find=harbour", "/?find=DENTAL&view=table"} {
+		_, page, _ := get(t, Handler(f, opt), path)
+		wantTexts(t, path, page, []string{"1 of 3 domains", "Harbour Dental", "?domain=d1.test"}, "?domain=d2.test")
+	}
+}

@@ -88,6 +88,8 @@ type answer struct {
 	SilenceID  string    // of that, if a form can end it
 	Where      string    // the mail stops, if the headline does not say that
 	Affected   string    // the domains
+	SeenFrom   string    // the regions, and their share
+	Hosts      string    // to look at, if the others have outvoted them
 	Users      []string
 	Contacts   []contact // one of them is at fault; call the first one first
 	QueueID    string    // of a mail that the provider holds
@@ -227,6 +229,11 @@ func (s *server) answerIncident(f frame, st api.Status, in api.Incident) answer 
 		a.Headline = in.Lead
 		a.Where = wording.Headline(in) + "."
 	}
+	if in.IsOutvoted() {
+		a.Headline, a.Detail = wording.Outvoted(st, in)
+		a.Hosts = wording.OutvotedHosts(st, in)
+	}
+	a.SeenFrom = describeWitnesses(in)
 	for _, name := range in.Services {
 		a.Users = appendNew(a.Users, s.Services[name].Users)
 	}
@@ -250,6 +257,9 @@ func (s *server) answerIncident(f frame, st api.Status, in api.Incident) answer 
 		}
 		waits := cmp.Or(v.Waits, "waiting for the regions to confirm the recovery")
 		a.Detail = "The incident closes by itself. It is " + waits + "."
+		if in.IsOpenElsewhere {
+			a.Detail = "The incident stays open, because the mail of other domains may still fail."
+		}
 	case v.State == api.NotConfirmed:
 		a.Where = ""
 		a.Headline = "It is unknown whether mail works again for " + wording.NameAffected(domains, in)
@@ -272,6 +282,19 @@ func (s *server) answerIncident(f frame, st api.Status, in api.Incident) answer 
 		a.QueueID = findOldestHeld(v, in.Onset, st.Now)
 	}
 	return a
+}
+
+// describeWitnesses returns "eu-west, us-east (2 of 3 regions)", or "" if the regions are not known.
+func describeWitnesses(in api.Incident) string {
+	regions, all := in.RegionsHit(), len(in.Votes.Ballots)
+	if in.IsOutvoted() {
+		regions = wording.OutvotedRegions(in)
+	}
+
+	if len(regions) == 0 || all < max(2, len(regions)) {
+		return strings.Join(regions, ", ")
+	}
+	return fmt.Sprintf("%s (%d of %d regions)", strings.Join(regions, ", "), len(regions), all)
 }
 
 // addAlerts adds to an answer what has become of its incident's alerts, and whether other domains share it.

@@ -84,7 +84,7 @@ func TestEachStateHasAnAnswer(t *testing.T) {
 		api.Up:        {"Mail is working", "Email works"},
 		api.Unknown:   {"There is no result yet for a and c", "It is unknown whether email works for a and c"},
 		api.Suspected: {"Checking a possible problem with a and c", "No lasting problem is known"},
-		api.Regional:  {"Test messages for a and c fail from some regions", "Email works"},
+		api.Regional:  {"Mail is working, but test messages fail from", "Email works"},
 		api.Blind:     {"The monitor cannot test a and c", "It is unknown whether email works for a and c"},
 
 		api.NotConfirmed: {"It is unknown whether mail works for a and c", "It is unknown whether email works for a and c"},

@@ -3,7 +3,9 @@ package web
 import (
 	"fmt"
 	"io"
+	"mime"
 	"net/http"
+	"strings"
 	"time"
 
 	"mailquorum/coordinator/report"
@@ -66,6 +68,9 @@ func (s *server) getCanaries(w http.ResponseWriter, r *http.Request) error {
 	}
 
 	w.Header().Set("Content-Type", "text/csv; charset=utf-8")
+	name := strings.TrimSuffix(strings.ReplaceAll(r.PathValue("id"), "/", "-")+"-"+r.FormValue("domain"), "-")
+	w.Header().Set("Content-Disposition",
+		mime.FormatMediaType("attachment", map[string]string{"filename": "test-messages-" + name + ".csv"}))
 	if write(w) != nil {
 		panic(http.ErrAbortHandler) // the client must not mistake a part for the whole
 	}

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"mailquorum/coordinator/view"
 	"mailquorum/internal/api"
 	"mailquorum/internal/wording"
 )
@@ -60,6 +61,7 @@ func (t table) Days() (most int) {
 type row struct {
 	look
 	Name, Link string
+	Title      string // beside the name; may be empty
 	Detail     string
 	Days       daysChart
 
@@ -87,6 +89,9 @@ func (s *server) readStatus(r *http.Request) (api.Status, error) {
 			continue
 		}
 		if own, ok := reader.ForOperator(in); ok {
+			if isShared := len(own.Services) < len(in.AllServices()); isShared && st.WithRecovery(own).IsClosing() {
+				own.IsOpenElsewhere = !s.source.Overview().WithRecovery(in).IsClosing()
+			}
 			st.Incidents = append(st.Incidents, own)
 		}
 	}
@@ -110,7 +115,11 @@ func (s *server) showStatus(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 
-	view, err := parseViewedTime(r, st.Now)
+	if r.FormValue("domain") != "" {
+		st.Services = view.WithRecoveries(st.Services, st.Incidents)
+	}
+
+	viewed, err := parseViewedTime(r, st.Now)
 	if err != nil {
 		return err
 	}
@@ -126,13 +135,14 @@ func (s *server) showStatus(w http.ResponseWriter, r *http.Request) error {
 	p.addCallouts(r, domains)
 
 	if len(domains) == 1 {
-		p.Domain = s.describeDomain(p.frame, st, domains[0], view)
+		p.Domain = s.describeDomain(p.frame, st, domains[0], viewed)
+		p.Domain.OwnTitle = s.ownTitle(domains[0])
 		p.PublicView = s.linkPublicView(p.Root, domains[0].Name)
 		if warnings := wording.DomainWarnings(domains[0]); !strings.Contains(p.Answers[0].Detail, warnings) {
 			p.Domain.Warnings = warnings
 		}
 	} else {
-		p.Overview = s.describeOverview(p.frame, st, domains, view, r.FormValue("view") == "table")
+		p.Overview = s.describeOverview(p.frame, st, domains, viewed, r.FormValue("view") == "table")
 		for i := range p.Answers {
 			p.Answers[i].IsBrief = true
 		}
@@ -162,6 +172,7 @@ func (s *server) listUptimes(st api.Status, domains []api.Domain) *table {
 	for _, d := range domains {
 		line := newRow(d, days, false)
 		line.Detail = wording.DomainState(d)
+		line.Title = s.ownTitle(d)
 		line.Link = "?domain=" + d.Name
 		t.Rows = append(t.Rows, line)
 	}

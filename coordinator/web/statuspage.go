@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"mailquorum/internal/api"
+	"mailquorum/internal/instant"
 )
 
 // This file writes a public view in the format of Atlassian Statuspage's Status API v2, which many widgets read
@@ -80,6 +81,7 @@ type spUpdate struct {
 	Status  string    `json:"status"`
 	Body    string    `json:"body"`
 	Created time.Time `json:"created_at"`
+	Updated time.Time `json:"updated_at"`
 	Display time.Time `json:"display_at"`
 }
 
@@ -224,7 +226,10 @@ func (s *spSummary) newIncident(
 	for _, u := range updates {
 		at := inZone(u.At)
 		id := statuspageID(in.ID, cmp.Or(u.ID, u.Text+at.String()))
-		in.Updates = append(in.Updates, spUpdate{ID: id, Status: status, Body: u.body(), Created: at, Display: at})
+		changed := inZone(instant.Max(u.At, u.Corrected))
+		in.Updated = instant.Max(in.Updated, changed)
+		in.Updates = append(in.Updates,
+			spUpdate{ID: id, Status: status, Body: u.body(), Created: at, Updated: changed, Display: at})
 	}
 	return in
 }

@@ -80,6 +80,20 @@ var eventLooks = map[api.EventKind]look{
 	api.EventClosed:       {"dot", "Incident closed"},
 }
 
+// eventLookIn keeps the signs of an outage out of a ticket's timeline.
+func eventLookIn(in api.Incident, e api.Event) look {
+	switch l := eventLook(e); {
+	case in.IsDelivery(), in.Level.Wakes(), l.Tone != "down":
+		return l
+	case e.What == api.EventJoined:
+		return look{"slow", "Ticket extended"}
+	case e.What == api.EventOpened:
+		return look{"slow", "Ticket opened"}
+	default:
+		return look{"slow", l.Text}
+	}
+}
+
 func eventLook(e api.Event) look { return cmp.Or(eventLooks[e.What], look{"dot", string(e.What)}) }
 
 // incidentTone returns the tone of an incident's present state.
@@ -210,13 +224,14 @@ var templateFuncs = template.FuncMap{
 	"backlog":        wording.DescribeBacklog,
 	"loss":           wording.JudgeLoss,
 	"responsibility": wording.Responsibility,
-	"eventLook":      eventLook,
+	"eventLook":      eventLookIn,
 	"incidentTone":   incidentTone,
 	"headline":       wording.Headline,
 	"title":          wording.Title,
 	"isOpen":         isOpen,
 	"minute":         formatMinute,
 	"sentence":       func(text string) string { return wording.Capitalize(strings.TrimSuffix(text, ".")) + "." },
+	"capitalize":     wording.Capitalize,
 	"fate":           wording.FateWord,
 	"shape":          func(f api.Fate) string { return fateShapes[f] },
 	"messageLink":    messageLink,

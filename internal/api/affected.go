@@ -5,6 +5,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"time"
 
 	"mailquorum/internal/decision/verdict"
 	"mailquorum/internal/roster"
@@ -71,6 +72,23 @@ type Inference struct {
 	From   string `json:"from"`             // one of the incident's Services, with the same providers and direction
 	Domain string `json:"domain,omitempty"` // only if the service's name does not show it
 	Spans  []Span `json:"spans,omitempty"`  // its own, only if its downtime differs from that of From
+
+	// Since is set if its mail was measured only from then on, and so shares no earlier downtime of From. IsUntested is
+	// set if none of the incident's time was measured yet.
+	Since      time.Time `json:"since,omitzero"`
+	IsUntested bool      `json:"untested,omitempty"`
+}
+
+// Shares returns the part of a span of From that holds for the inferred service too, or false if there is none.
+func (i Inference) Shares(s Span) (Span, bool) {
+	switch {
+	case i.IsUntested, !s.To.IsZero() && !s.To.After(i.Since):
+		return s, false
+	case s.From.Before(i.Since):
+		s.Minutes = max(0, s.Minutes-int(Span{From: s.From, To: i.Since}.Length()/time.Minute))
+		s.From, s.Down, s.LastGood = i.Since, min(s.Down, s.Minutes), time.Time{}
+	}
+	return s, true
 }
 
 // Affects reports whether a service is among the incident's Services, or among those for which it is Inferred.

@@ -19,6 +19,8 @@ func (in Incident) ConditionOf(service string) verdict.Condition {
 	switch {
 	case hasStopped && (in.OnlyUnreadable || f.Downtime > 0 && f.Unreadable == f.Downtime):
 		return verdict.Unreadable
+	case hasStopped && slices.Contains(in.Refused, service):
+		return verdict.Refused
 	case hasStopped && 2*m.Failed > m.Sent-m.OnTime && !slices.Contains(in.UnconfirmedFates(), FateFailed):
 		return verdict.Refused
 	case hasStopped:

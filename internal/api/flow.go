@@ -3,6 +3,8 @@ package api
 import (
 	"slices"
 	"time"
+
+	"mailquorum/internal/decision/verdict"
 )
 
 // Flow is how mail has arrived lately, through a service or from one of its regions. It comes
@@ -51,13 +53,30 @@ func (s Status) WithRecovery(in Incident) Incident {
 		if v.Incident == in.ID && v.State != Up {
 			states[v.State] = true
 		}
+		if v.Incident == in.ID && v.State == Down && v.Condition == verdict.Refused { // the counts come later
+			in.Refused = append(slices.Clip(in.Refused), v.Name)
+		}
 	}
 
 	if in.State == IncidentOpen && len(states) == 1 && states[Recovering] {
 		in.State = IncidentRecovering
 	}
+	if in.State == IncidentRecovering && slices.ContainsFunc(s.Services, func(v Service) bool { return v.mayStillFail(in) }) {
+		in.IsOpenElsewhere = true
+	}
 	return in
 }
+
+// mayStillFail reports whether a delivery incident has affected the service, whose mail is not known to work again.
+func (s Service) mayStillFail(in Incident) bool {
+	isOfOther := s.Incident != "" && s.Incident != in.ID
+	works := s.State == Up || s.State == Recovering || s.State == Regional
+	return in.IsDelivery() && in.Closed.IsZero() && s.IsAffectedBy(in) && !works && !isOfOther
+}
+
+// IsClosing reports whether the incident only waits to be sure, because all mail that it has affected works again. It
+// must have passed through Status.WithRecovery.
+func (in Incident) IsClosing() bool { return in.State == IncidentRecovering && !in.IsOpenElsewhere }
 
 // Limits of Status.Detailed.
 const (

@@ -47,6 +47,18 @@ func JudgeLoss(in api.Incident, now time.Time) LossAnswer {
 	return LossAnswer{"No", "All of our test messages arrived."}
 }
 
+// AdviseUsers says what users should do while an incident lasts. It returns "" once mail works again.
+func AdviseUsers(in api.Incident) string {
+	switch in = in.Confirmed(); {
+	case in.State != api.IncidentOpen:
+		return ""
+	case in.Mail.Failed > 0 || len(in.Refused) > 0:
+		return "If a message comes back to you, wait until the problem is over before you send it again. " +
+			"If something is urgent, use the phone."
+	}
+	return "Do not send your email again yet: it may still arrive. If something is urgent, use the phone."
+}
+
 // RefusalAdvice tells users that test messages were refused in an incident, and what to do. It is "" if none was.
 func RefusalAdvice(in api.Incident) string {
 	return onlyIf(in.Mail.Failed > 0,

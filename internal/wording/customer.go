@@ -336,7 +336,7 @@ func CustomerUpdate(list, current []Email, in api.Incident, since string, now ti
 	case !in.IsCutShort():
 		sentences = append(sentences, "Email is working again.")
 	}
-	return paragraphOf(append(sentences, JudgeLoss(in, now).Advice)...)
+	return paragraphOf(append(sentences, JudgeLoss(in, now).Advice, AdviseUsers(in))...)
 }
 
 // generalize returns the list itself if all its domains fare alike. Otherwise it returns only that email is partly
@@ -354,9 +354,9 @@ func generalize(list []Email) []Email {
 	return general
 }
 
-// CustomerOutcome says what has become of an incident's mail: the longest delay, and the Advice of JudgeLoss.
+// CustomerOutcome says what has become of an incident's mail: the longest delay, and what users should do.
 func CustomerOutcome(in api.Incident, now time.Time) string {
-	advice := JudgeLoss(in, now).Advice
+	advice := paragraphOf(JudgeLoss(in, now).Advice, AdviseUsers(in))
 	if in.Mail.Delayed == 0 || in.State == api.IncidentOpen || in.HasBacklog() {
 		return advice
 	}

@@ -44,6 +44,9 @@ func EmailInIncident(in api.Incident, service string) string {
 // IncidentCourse tells a manager what happened, in a few short paragraphs. Its times are in the location of now.
 func IncidentCourse(in api.Incident, now time.Time) []string {
 	out := IncidentFigures(in, now)
+	if in.IsOutvoted() {
+		out = slices.Insert(out, 0, OutvotedCourse(in))
+	}
 
 	switch {
 	case in.Closed.IsZero() && in.State != api.IncidentRecovering:
@@ -81,6 +84,7 @@ func IncidentFigures(in api.Incident, now time.Time) (sentences []string) {
 	domains, affected := in.AffectedDomains()
 
 	switch {
+	case in.IsOutvoted(): // it has affected no mail
 	case affected > len(domains):
 		sentences = []string{
 			fmt.Sprintf("It affected %d domains. Test messages first showed it for %s.", affected, someOf(domains)),
@@ -220,6 +224,9 @@ func IncidentCause(r api.Report, clock func(time.Time) string) (sentences []stri
 	in := r.Incident
 	if in.IsFalseAlarm() {
 		return []string{falseAlarm}
+	}
+	if in.IsOutvoted() {
+		return []string{"Most likely the monitor's own network in " + nameRegions(OutvotedRegions(in)) + "."}
 	}
 	if in.Attribution != nil {
 		sentences = append(sentences, Attribution(*in.Attribution, false))

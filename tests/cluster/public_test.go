@@ -58,7 +58,7 @@ func TestUsersAreTold(t *testing.T) {
 		time.Sleep(2 * time.Minute)
 
 		draft := find(`(?s)id="update".*?required>(.*?)<`)
-		if !strings.HasPrefix(draft, "Incoming and outgoing email is stuck. The problem began at ") || !strings.HasSuffix(draft, "We do not know yet whether any email is lost.") {
+		if !strings.HasPrefix(draft, "Incoming and outgoing email is stuck. The problem began at ") || !strings.HasSuffix(draft, "If something is urgent, use the phone.") {
 			b.Errorf("the draft is %q", draft)
 		}
 		b.askAsAnn("eu-west", act, url.Values{"kind": {"update"}, "text": {draft + wrong}})

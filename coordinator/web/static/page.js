@@ -7,6 +7,7 @@ const find = (selector, root = document) => root.querySelector(selector);
 const findAll = selector => [...document.querySelectorAll(selector)];
 const focusable = "main :is(a, button, input, summary, [tabindex])";
 let updated = Date.now();
+let timer;
 
 // showLocalTime adds the reader's own time to the onset of an incident.
 function showLocalTime() {
@@ -31,8 +32,18 @@ function update(node, fresh) {
 function filterDomains(page) {
   const wanted = find(".find [type=search]")?.value.split("@").pop().trim().toLowerCase() ?? "";
   for (const e of page.querySelectorAll("#domains :is(li, tbody tr)")) {
-    e.hidden = wanted !== "" && !find("a", e).textContent.toLowerCase().includes(wanted);
+    e.hidden = wanted !== "" && !(find("th", e) ?? e).textContent.toLowerCase().includes(wanted);
   }
+}
+
+// searchAgain gets the other domains back when the reader changes a search that the server has answered.
+function searchAgain(field) {
+  const address = new URL(location.href);
+  if (!field.matches(".find [type=search]") || !address.searchParams.has("find")) return;
+  address.searchParams.delete("find");
+  history.replaceState(null, "", address);
+  field.defaultValue = ""; // as on the next page, so that the field is not replaced
+  refresh();
 }
 
 // replaceContent keeps what the reader has opened, scrolled to, typed and focused.
@@ -70,11 +81,14 @@ function moveFocus(event) {
 
 // refresh greys out a page that it cannot update: an old "healthy" is the worst that a wall can show.
 async function refresh() {
+  clearTimeout(timer);
+  const asked = location.search;
   let obstacle = "it does not update while text is selected";
   try {
     const response = await fetch(location.href, { signal: AbortSignal.timeout(10000) });
     if (!response.ok) throw new Error(response.statusText);
     const page = new DOMParser().parseFromString(await response.text(), "text/html");
+    if (asked !== location.search) return; // a newer request is under way
     if (getSelection().isCollapsed && !find("main :active")) {
       replaceContent(page);
       updated = Date.now();
@@ -84,10 +98,14 @@ async function refresh() {
   }
   const warning = Date.now() - updated > period + 12000 ? `This page is out of date: ${obstacle}.` : "";
   if (find(".stale").textContent !== warning) find(".stale").textContent = warning;
-  setTimeout(refresh, period);
+  clearTimeout(timer);
+  timer = setTimeout(refresh, period);
 }
 
-document.addEventListener("input", () => filterDomains(document));
+document.addEventListener("input", event => {
+  filterDomains(document);
+  searchAgain(event.target);
+});
 document.addEventListener("keydown", moveFocus);
 showLocalTime();
-if (period) setTimeout(refresh, period);
+if (period) timer = setTimeout(refresh, period);
