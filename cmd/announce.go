@@ -75,6 +75,10 @@ func describeEnd(status api.Status, end api.Remark) string {
 		return wording.Confirmations[wording.FormOutcome(end)]
 	}
 
+	if !end.At.IsZero() {
+		return "Withdrew the maintenance " + end.Of + ". Its minutes count in the SLA reports again."
+	}
+
 	const effect = "Its alerts are on again, unless another silence or maintenance holds them back."
 	i := slices.IndexFunc(status.Silences, func(r api.Remark) bool { return r.ID == end.Of })
 	if i < 0 { // it has only just reached this coordinator

@@ -156,6 +156,36 @@ func TestAWeeklyWindowFromTheFile(t *testing.T) {
 	h.await("status", "02:00:00 JST, by the configuration file")
 }
 
+func TestAPastWindowIsListedAndWithdrawn(t *testing.T) {
+	h := newWorld(t).newHost("eu")
+	h.want(exitOK, h.initLine()+" --no-check")
+	h.start()
+	h.await("maintenance --list", "There is no maintenance window.")
+
+	_, entered := h.try("maintenance provider.test --from 1999-03-06T22:00 --for 1h -m rack")
+	_, id, _ := strings.Cut(strings.TrimSpace(entered), "--withdraw ")
+	h.want(exitOK, "maintenance --list", "Sat 1999-03-06 22:00 UTC", id, "rack")
+	h.want(exitUsage, "maintenance --list nowhere.test", "there is no domain")
+	h.want(exitUsage, "maintenance --list --for 1h", "either enter a window")
+	h.want(exitFailure, "maintenance --withdraw nothing", "no maintenance has the ID")
+
+	h.want(exitOK, "maintenance --withdraw "+id, "Withdrew the maintenance "+id)
+	h.want(exitOK, "maintenance list", "There is no maintenance window.")
+}
+
+func TestBackupAndRestore(t *testing.T) {
+	h := newWorld(t).newHost("eu")
+	h.want(exitOK, h.initLine()+" --no-check")
+	h.start()
+	h.await("maintenance --list", "There is no maintenance window.")
+
+	file := t.TempDir() + "/backup.tar.gz"
+	h.want(exitOK, "backup "+file, "Saved the configuration, the host's keys and the history")
+	h.want(exitOK, "restore --dry-run "+file, "is sound", "Nothing was changed")
+	h.want(exitFailure, "restore "+file, "nothing was restored", "Stop it first")
+	h.want(exitFailure, "backup "+file+"/inside", "no backup was made")
+}
+
 func TestConfigCheckWarnsOfALoginWithoutTLS(t *testing.T) {
 	h := newWorld(t).newHost("eu")
 	h.want(exitOK, h.initLine()+" --no-check")

@@ -191,8 +191,7 @@ func (s *remarkClient) sendConfirmation(cmd *cobra.Command, r api.Remark, at str
 }
 
 // newSilence returns the command silence or maintenance.
-func newSilence(kind, short, effect string) *cobra.Command {
-	var s remarkClient
+func (s *remarkClient) newSilence(kind, short, effect string) *cobra.Command {
 	var from, until, length string
 	cmd := &cobra.Command{
 		Use:   kind + " DOMAIN|SERVICE|PROVIDER...|all",
@@ -231,7 +230,8 @@ all mail that passes through it. ` + effect,
 			return s.sendRemark(cmd, r, func(r api.Remark) string {
 				hint := "to end it early: mailquorum resume " + r.ID
 				if !now.Before(r.Until) {
-					hint = "it is over already, so it changes only the reports; your team is told of that"
+					hint = "it is over already, so it changes only the reports; your team is told of that\n" +
+						"to take it back: mailquorum maintenance --withdraw " + r.ID
 				}
 				return describeSilence(status, r) + "\n" + s.describeLongerPause(cmd, r, now) + hint
 			})

@@ -83,6 +83,9 @@ func collectFigures(set telemetry.SetGauge, f api.ServiceFigures) {
 		set("mailquorum_last_day_canaries", float64(m.NotArrived()), "not_arrived")
 		set("mailquorum_last_day_canaries", float64(m.Failed), "refused")
 	}
+	if f.Unconfirmed > 0 {
+		set("mailquorum_last_day_unconfirmed_canaries", float64(f.Unconfirmed))
+	}
 	if f.Day.Median > 0 {
 		set("mailquorum_last_day_latency_seconds", f.Day.Median.Seconds(), "50")
 		set("mailquorum_last_day_latency_seconds", f.Day.P95.Seconds(), "95")

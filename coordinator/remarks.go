@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"cmp"
 	"crypto/rand"
-	"crypto/sha256"
 	"errors"
 	"fmt"
 	"slices"
@@ -15,7 +14,6 @@ import (
 	"unicode/utf8"
 
 	"mailquorum/coordinator/records/store"
-	"mailquorum/coordinator/records/terms"
 	"mailquorum/internal/api"
 	"mailquorum/internal/cluster/wire"
 	"mailquorum/internal/roster"
@@ -32,22 +30,6 @@ const (
 	maxBeforeOnset   = 24 * time.Hour       // a provider may acknowledge before we notice
 	maxPublishedAge  = 400 * 24 * time.Hour // older remarks are not offered to the other nodes again at a start
 )
-
-// windowRemark derives the same ID at all coordinators. Its underscore is not valid in the ID of a
-// signed remark, so a stolen key cannot hide a silence behind a window's announcement.
-func windowRemark(w terms.Window) api.Remark {
-	sum := sha256.Sum256(fmt.Appendf(nil, "%d %d %s%s", w.From.Unix(), w.Until.Unix(), w.Provider, w.Text))
-	return api.Remark{
-		ID:       fmt.Sprintf("%s%.8x", api.FileWindowPrefix, sum),
-		Made:     w.From.UTC(),
-		Kind:     api.Maintenance,
-		Author:   "the configuration file",
-		Services: w.Services,
-		From:     w.From.UTC(),
-		Until:    w.Until.UTC(),
-		Text:     w.Text,
-	}
-}
 
 // remarks validates people's remarks and shares them between the coordinators.
 type remarks struct {
@@ -124,6 +106,7 @@ func (c *Coordinator) AddRemark(r api.Remark) (api.Remark, error) {
 	defer c.remarks.adding.Unlock()
 
 	now := time.Now().UTC().Truncate(time.Second)
+	isForm := r.FormID != ""
 	r.ID, r.FormID = cmp.Or(r.FormID, strings.ToLower(rand.Text())), ""
 	r.Made = now
 	r.AreNamesChecked, r.IsWithheld = r.AreNamesChecked && r.IsPublicText(), false
@@ -139,6 +122,10 @@ func (c *Coordinator) AddRemark(r api.Remark) (api.Remark, error) {
 	}
 	if r.From.IsZero() && !r.Until.IsZero() {
 		r.From = now
+	}
+	r.Providers, r.ForAll = nil, nil
+	if r.Kind == api.Maintenance {
+		r.Providers, r.ForAll = findExcused(c.node.Roster, r.Services)
 	}
 	r.Services = expandNames(c.node.Roster, r.Services)
 	if r.IsPublicText() {
@@ -158,6 +145,10 @@ func (c *Coordinator) AddRemark(r api.Remark) (api.Remark, error) {
 		r.Made = time.Now().UTC() // of two decisions within a second, the later one must win
 	}
 	if r.Kind == api.End {
+		var err error
+		if r.At, err = c.findWithdrawn(r, isForm); err != nil {
+			return r, err
+		}
 		r.Withdraws = c.cfg.isOpenAnnouncement(r.Of)
 	}
 	if r.Kind == api.Silence || r.Kind == api.Maintenance {
@@ -266,7 +257,7 @@ func (rs *remarks) encodeRemark(r api.Remark) ([]byte, error) {
 		return nil, fmt.Errorf("provider: expected at most %d bytes", maxProviderName)
 	case len(r.ID) > 64 || !roster.ValidName(r.ID) || r.Made.IsZero():
 		return nil, errors.New("expected an ID and a creation time")
-	case len(r.Services) > roster.MaxServices:
+	case len(r.Services) > roster.MaxServices || len(r.ForAll) > len(r.Services) || len(r.Providers) > roster.MaxServices:
 		return nil, errors.New("expected a list of different services, or none for all")
 	}
 
@@ -331,7 +322,7 @@ func (rs *remarks) checkTarget(now time.Time, r api.Remark) error {
 			return fmt.Errorf("%w: %w", api.ErrInvalid, errNoService(service))
 		}
 	}
-	if r.Kind == api.End && !rs.isOpenAnnouncement(r.Of) {
+	if r.Kind == api.End && r.At.IsZero() && !rs.isOpenAnnouncement(r.Of) {
 		pending := rs.pendingSilences(now)
 		i := slices.IndexFunc(pending, func(s api.Remark) bool { return s.ID == r.Of })
 		switch {
@@ -451,13 +442,7 @@ func (rs *remarks) publishSaved() {
 // may be open.
 func (c *Config) listSilences() (out []store.Remark) {
 	all := c.Store.ListRemarks()
-	ended := map[string]time.Time{}
-	for _, r := range slices.Backward(all) { // the earliest end wins
-		if r.Kind == api.End {
-			ended[r.Of] = r.Made
-		}
-	}
-
+	ended := findEnds(all)
 	for _, r := range all {
 		if end, ok := ended[r.ID]; ok && end.Before(r.Until) {
 			r.Until = end
@@ -470,7 +455,7 @@ func (c *Config) listSilences() (out []store.Remark) {
 	now := time.Now()
 	for _, planned := range c.Maintenance {
 		for _, w := range planned.Expand(now.AddDate(0, 0, -1), now.AddDate(0, 0, 7)) {
-			out = append(out, store.Remark{Remark: windowRemark(w)})
+			out = append(out, store.Remark{Remark: w.Remark()})
 		}
 	}
 	return out
@@ -495,14 +480,4 @@ func (c *Config) areSilenced(now time.Time, services []string) bool {
 		}
 	}
 	return true
-}
-
-// listMaintenance returns the maintenance that people have announced by a remark.
-func (c *Config) listMaintenance() (out []api.Remark) {
-	for _, r := range c.listSilences() {
-		if r.Kind == api.Maintenance && !r.IsFromFile() {
-			out = append(out, r.Remark)
-		}
-	}
-	return out
 }

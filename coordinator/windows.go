@@ -4,11 +4,14 @@ import (
 	"cmp"
 	"crypto/rand"
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
 	"time"
 
+	"mailquorum/coordinator/records/store"
 	"mailquorum/internal/api"
+	"mailquorum/internal/roster"
 )
 
 // sameEnd is by how little the ends of two windows differ if a script or a browser has repeated its request.
@@ -77,5 +80,119 @@ func (rs *remarks) hasEnded(id string) bool {
 // isSameRequest reports whether two windows differ at most in their times and their authors.
 func isSameRequest(a, b api.Remark) bool {
 	sorted := func(services []string) []string { return slices.Sorted(slices.Values(services)) }
-	return a.Kind == b.Kind && a.Text == b.Text && slices.Equal(sorted(a.Services), sorted(b.Services))
+	return a.Kind == b.Kind && a.Text == b.Text && slices.Equal(a.Providers, b.Providers) &&
+		slices.Equal(sorted(a.Services), sorted(b.Services))
+}
+
+// findExcused returns the providers among the names of a maintenance, as the file spells them. If there are any, it also
+// returns the services of the other names.
+func findExcused(ro *roster.Roster, names []string) (providers, forAll []string) {
+	var others []string
+	for _, name := range names {
+		if slices.ContainsFunc(ro.Services, func(s roster.Service) bool { return s.IsOf(name) }) {
+			others = append(others, name)
+			continue
+		}
+
+		for _, s := range ro.Services {
+			known := []string{s.Provider}
+			for _, p := range s.Path.MailProviders() {
+				known = append(known, p.Name)
+			}
+			if i := slices.IndexFunc(known, func(p string) bool { return strings.EqualFold(p, name) }); i >= 0 {
+				providers = append(providers, known[i])
+			}
+		}
+	}
+
+	if providers == nil {
+		return nil, nil
+	}
+	slices.Sort(providers)
+	return slices.Compact(providers), expandNames(ro, others)
+}
+
+// findEnds returns when people have ended windows, by ID. One that is withdrawn ends at its start.
+func findEnds(all []store.Remark) map[string]time.Time {
+	ends := map[string]time.Time{}
+	for _, r := range all {
+		if r.Kind != api.End {
+			continue
+		}
+
+		at := r.Made
+		if !r.At.IsZero() && r.At.Before(at) {
+			at = r.At
+		}
+		if other, ok := ends[r.Of]; !ok || at.Before(other) {
+			ends[r.Of] = at
+		}
+	}
+	return ends
+}
+
+// Maintenance returns the windows that count in a report, and those that are planned, oldest first. Of a weekly one it has
+// the coming week.
+func (c *Coordinator) Maintenance() []api.Remark {
+	now := time.Now()
+	soon := now.AddDate(0, 0, 7)
+	all := c.listMaintenance(time.Time{}, soon)
+	for _, r := range c.cfg.pendingSilences(now) {
+		if r.Kind == api.Maintenance && !r.From.Before(soon) && r.From.Before(r.Until) {
+			all = append(all, r)
+		}
+	}
+
+	slices.SortStableFunc(all, func(a, b api.Remark) int { return a.From.Compare(b.From) })
+	return all
+}
+
+// listMaintenance returns the windows that overlap [from, until): those that people have entered, and those that the file
+// has had. It leaves out the withdrawn ones.
+func (c *Coordinator) listMaintenance(from, until time.Time) []api.Remark {
+	remarks := c.cfg.Store.ListRemarks()
+	all := c.records.Terms().ListWindows(from, until)
+	for _, r := range remarks {
+		if r.Kind == api.Maintenance && !r.IsFromFile() {
+			all = append(all, r.Remark)
+		}
+	}
+
+	ends, out := findEnds(remarks), []api.Remark{}
+	for _, r := range all {
+		if end, ok := ends[r.ID]; ok && end.Before(r.Until) {
+			r.Until = end
+		}
+		if r.From.Before(r.Until) && r.From.Before(until) && r.Until.After(from) {
+			out = append(out, r)
+		}
+	}
+	return out
+}
+
+// findWithdrawn returns the start of the maintenance that an end takes back as a whole, or the zero time if it only ends
+// something. An end that does not ask for that still withdraws a window that is over, and was entered for the past: it can
+// mean nothing else. A script or a form that is too late to end a planned window must not change the report.
+func (c *Coordinator) findWithdrawn(end api.Remark, isForm bool) (time.Time, error) {
+	all := c.Maintenance()
+	i := slices.IndexFunc(all, func(r api.Remark) bool { return r.ID == end.Of })
+	switch {
+	case i < 0 && end.Withdraws && !c.cfg.isOpenAnnouncement(end.Of):
+		return time.Time{}, fmt.Errorf("%w: no maintenance has the ID %q; `mailquorum maintenance --list` lists them",
+			api.ErrNotFound, end.Of)
+	case i < 0:
+		return time.Time{}, nil
+	}
+
+	w := all[i]
+	isOver := !end.Made.Before(w.Until)
+	wasForThePast := !w.IsFromFile() && w.Made.Sub(w.From) > sameEnd && !c.remarks.hasEnded(w.ID)
+	switch {
+	case !isOver && (w.IsFromFile() || !end.Withdraws), isForm:
+		return time.Time{}, nil
+	case end.Withdraws || wasForThePast || w.IsRetroactive():
+		return w.From, nil
+	}
+	return time.Time{}, fmt.Errorf("%w: no active or scheduled maintenance or silence has the ID %q: that window is over. "+
+		"To count its minutes again, run `mailquorum maintenance --withdraw %[2]s`", api.ErrNotFound, w.ID)
 }

@@ -182,9 +182,8 @@ func colored(color string) []dashboard.DynamicConfigValue {
 const (
 	aboutAge = " It is the status page's figure, and may be 15 minutes old."
 
-	aboutUptime     = "The share of the watched time that was not downtime." + aboutAge
-	aboutNotArrived = "The share of the scheduled test messages that were accepted and are not there yet, from all " +
-		"regions together. It falls when a backlog drains. Refused messages are only in the graph of loss." + aboutAge
+	aboutUptime    = "The share of the watched time that was not downtime." + aboutAge
+	aboutConfirmed = "A message that was refused or has not arrived counts only if a quorum of regions saw trouble at that time."
 )
 
 func newUptime(s selector, title, window string, width uint32) *stat.PanelBuilder {
@@ -193,9 +192,11 @@ func newUptime(s selector, title, window string, width uint32) *stat.PanelBuilde
 		Thresholds(uptimeColors())
 }
 
-func newNotArrived(s selector, title string, width uint32) *stat.PanelBuilder {
-	share := []query{{"share", s.notArrived("job")}}
-	return newFigure(panel{title, aboutNotArrived, ratio, width, 3, share}).
+// newUndelivered takes a sentence that says whose messages it counts.
+func newUndelivered(title, whose, share string, width uint32) *stat.PanelBuilder {
+	about := "The share of the scheduled test messages that were refused, or were accepted and are not there yet. " +
+		"It falls when a backlog drains. " + whose + aboutAge
+	return newFigure(panel{title, about, ratio, width, 3, []query{{"share", share}}}).
 		Decimals(2).
 		Thresholds(lossColors())
 }

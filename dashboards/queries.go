@@ -34,11 +34,23 @@ func (s selector) uptime(by, window string) string {
 		by, s.of("mailquorum_uptime_ratio", `window="`+window+`"`))
 }
 
-// notArrived returns that share of the last day's scheduled messages.
-func (s selector) notArrived(by string) string {
-	const metric = "mailquorum_last_day_canaries"
-	return fmt.Sprintf("max by (%[1]s) (\n  sum by (instance, %[1]s) (%[2]s)\n  / sum by (instance, %[1]s) (%[3]s)\n)",
-		by, s.of(metric, `fate="not_arrived"`), s.of(metric))
+// undelivered returns the share of the last day's scheduled messages that were refused or have not arrived.
+func (s selector) undelivered(by string) string { return s.shareOfDay(by, s.countUndelivered(by)) }
+
+// confirmedUndelivered is undelivered without the messages whose failure no quorum saw.
+func (s selector) confirmedUndelivered(by string) string {
+	return s.shareOfDay(by, fmt.Sprintf("(%[1]s\n  - sum by (instance, %[2]s) (%[3]s)\n  or %[1]s)",
+		s.countUndelivered(by), by, s.of("mailquorum_last_day_unconfirmed_canaries")))
+}
+
+const lastDay = "mailquorum_last_day_canaries"
+
+func (s selector) countUndelivered(by string) string {
+	return fmt.Sprintf("sum by (instance, %s) (%s)", by, s.of(lastDay, `fate=~"not_arrived|refused"`))
+}
+
+func (s selector) shareOfDay(by, count string) string {
+	return fmt.Sprintf("max by (%[1]s) (\n  %[2]s\n  / sum by (instance, %[1]s) (%[3]s)\n)", by, count, s.of(lastDay))
 }
 
 func (s selector) percentile(by string, p int) string {
@@ -107,4 +119,11 @@ func (s selector) loss(by string) string {
 		return count(window, "overdue|refused") + "\n  / (" + count(window, "overdue|refused|delivered") + " > 0)"
 	})
 	return fmt.Sprintf("%s\nor 0 * max by (%s) %s", share, by, s.workingRoutes(wording.SeverityFailing))
+}
+
+// agreedLoss returns the median of the regions' losses if most regions have one, and otherwise 0. With an even number of
+// regions, the median alone would show half of the loss of a minority.
+func (s selector) agreedLoss(by string) string {
+	each := s.loss(by + ", region")
+	return fmt.Sprintf("quantile by (%[1]s) (0.5, %[2]s)\n* (avg by (%[1]s) ((%[2]s) > bool 0) > bool 0.5)", by, each)
 }

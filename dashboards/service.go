@@ -28,7 +28,7 @@ func newService() *dashboard.DashboardBuilder {
 		WithRow(dashboard.NewRowBuilder("$service").Repeat("service")).
 		WithPanel(newUptime(service, "Uptime, 24 hours", "24h", 4)).
 		WithPanel(newUptime(service, "Uptime, 30 days", "30d", 4)).
-		WithPanel(newNotArrived(service, "Not arrived, 24 hours", 4)).
+		WithPanel(newUndelivered("Refused or not arrived, 24 hours", "It counts all regions together.", service.undelivered("job"), 4)).
 		WithPanel(figure("Median, 24 hours", "Half"+ofScheduled, service.percentile("job", 50), 1)).
 		WithPanel(figure("95th percentile, 24 hours", "95 %"+ofScheduled, service.percentile("job", 95), 1)).
 		WithPanel(figure("Since the last arrival", "The time since a test message last arrived, from any region.",

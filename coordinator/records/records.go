@@ -35,9 +35,9 @@ type Config struct {
 	Started     time.Time           // since when this configuration runs
 	Zone        *time.Location      // in which people read times
 
-	ListMaintenance func() []api.Remark // returns the maintenance that people have entered
-	ReceiveWindow   func(store.Remark)  // checks and takes a silence or maintenance of the history that has not ended
-	Changed         func()              // is called when past figures may have changed; it must not block
+	ListMaintenance func(from, until time.Time) []api.Remark // returns the windows that overlap that time
+	ReceiveWindow   func(store.Remark)                       // checks and takes a silence or maintenance of the history that has not ended
+	Changed         func()                                   // is called when past figures may have changed; it must not block
 }
 
 // Records answers questions about the past from the store and the history. It is safe for concurrent use.

@@ -39,7 +39,7 @@ func (rs *Records) Report(id, domain string) (api.Report, error) {
 		r.Domain = domains[0]
 	}
 	if len(domains) == 1 && in.IsDelivery() {
-		r.Month, err = rs.SLA(api.MonthOf(in.Onset.In(rs.Zone)), domains[0])
+		r.Month, err = rs.SLA(in.Months(time.Now(), rs.Zone), domains[0])
 		if err != nil && !errors.Is(err, api.ErrNotFound) {
 			return r, err
 		}
@@ -244,7 +244,6 @@ func (rs *Records) SLA(period api.Period, domain string) ([]api.SLA, error) {
 			Begin:   period.BeginIn(rs.Zone).AddDate(0, i, 0),
 			Now:     now,
 			Terms:   log,
-			Remarks: rs.ListMaintenance(),
 			Measure: meter.Measure,
 			Read:    rs.ReadLanes,
 		}
@@ -264,6 +263,7 @@ func (rs *Records) SLA(period api.Period, domain string) ([]api.SLA, error) {
 }
 
 func (rs *Records) evaluateMonth(m terms.Month, services []string) (out []api.SLA, err error) {
+	m.Maintenance = rs.ListMaintenance(m.Margin())
 	m.Incidents, err = rs.IncidentsBetween(m.Margin())
 	if err != nil {
 		return nil, err

@@ -12,7 +12,7 @@ import (
 func TestEachRowOfAnSLAHasTheMonthOfTheMonitorsZone(t *testing.T) {
 	inPast(t, func(p *past) {
 		p.Zone = time.FixedZone("CET", 3600)
-		p.ListMaintenance = func() []api.Remark { return nil }
+		p.ListMaintenance = func(_, _ time.Time) []api.Remark { return nil }
 		p.send(aIn, 80, 50, mailTaking(2))
 		in := p.addOutage(aIn, 50, 30)
 		p.send(aIn, 30, 0, mailTaking(2))

@@ -10,6 +10,7 @@ import (
 	"mailquorum/coordinator/records/traffic"
 	"mailquorum/internal/api"
 	"mailquorum/internal/decision/blame"
+	"mailquorum/internal/decision/quorum"
 	"mailquorum/internal/instant"
 	"mailquorum/internal/roster"
 	"mailquorum/probes"
@@ -139,10 +140,15 @@ func (rs *Records) ReadFigures(now time.Time) (map[string]api.ServiceFigures, er
 		}
 
 		spans = meter.Terms.Assign(spans, service.Name, incidents)
-		all[service.Name] = api.ServiceFigures{
+		f := api.ServiceFigures{
 			Day:   counter.Count(day, downtime.Clip(spans, day.From, now)),
 			Month: traffic.AddUp(downtime.Clip(spans, monthAgo, now)),
 		}
+
+		s.Name, s.Incidents = service.Name, incidents
+		confirmed := s.CountConfirmed(f.Day.Mail, day, spans, quorum.For(rs.Node.Roster, service.Name).Size())
+		f.Unconfirmed = confirmed.Unknown - f.Day.Mail.Unknown
+		all[service.Name] = f
 	}
 	return all, nil
 }

@@ -72,6 +72,7 @@ func addUp(accounts []api.SLA) api.SLA {
 			total.Down += a.Down
 			total.Shared += a.Shared
 			total.Maintenance += a.Maintenance
+			total.Excused += a.Excused
 			total.Unknown = max(0, total.Unknown-(a.Minutes-a.Unknown))
 		}
 	}

@@ -33,14 +33,28 @@ func NewIncidentReport(r api.Report) Document {
 	if chart, ok := backlogSection(r); ok {
 		d.Summary = append(d.Summary, chart)
 	}
-	if month := groupByDomain(localizeRuns(r.Month)); len(month) == 1 && month[0].hasTarget() {
-		s := month[0].providerSection()
-		s.Title = "SLA for " + month[0].accounts[0].From.Format("January 2006")
-		d.Summary = append(d.Summary, s)
-	}
+	d.Summary = append(d.Summary, monthSections(localizeRuns(r.Month))...)
 
 	d.Details = incidentDetails(r)
 	return d
+}
+
+// monthSections gives the providers' standing in each month of an incident of one domain, and the downtime that
+// maintenance has taken out of that.
+func monthSections(all []api.SLA) (sections []Section) {
+	domains := groupByDomain(all)
+	if len(domains) != 1 {
+		return nil
+	}
+
+	for _, accounts := range groupAccounts(all, byMonth) {
+		if month := newDomainAccounts(domains[0].name, accounts); month.hasTarget() {
+			s := month.providerSection()
+			s.Title = "SLA for " + accounts[0].From.Format("January 2006")
+			sections = append(sections, s)
+		}
+	}
+	return append(sections, excusedSections(domains[0])...)
 }
 
 // incidentFigures returns the numbers that a manager reads first.
@@ -98,8 +112,15 @@ func incidentLinks(r api.Report) []Link {
 		links = slices.Delete(links, 1, 2)
 	}
 	if r.Domain != "" {
-		month := api.MonthOf(r.Incident.Onset.In(r.Now.Location()))
-		return append(links, Link{"SLA report", WithDomain("sla/"+month.String(), r.Domain)})
+		months := r.Incident.Months(r.Now, r.Now.Location())
+		for i := range months.Months {
+			month, title := api.MonthOf(months.Begin.AddDate(0, i, 0)), "SLA report"
+			if months.Months > 1 {
+				title += " for " + wording.PeriodName(month)
+			}
+			links = append(links, Link{title, WithDomain("sla/"+month.String(), r.Domain)})
+		}
+		return links
 	}
 
 	domains, _ := r.Incident.AffectedDomains()

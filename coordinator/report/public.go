@@ -8,7 +8,8 @@ import (
 )
 
 // NewPublicSLAReport presents what the users of one domain had. titles has its services, by name; the other
-// accounts are left out. It names no provider, contract, route, region or incident.
+// accounts are left out. It names no provider, contract, route, region or incident, and counts only the failures that a
+// quorum saw.
 func NewPublicSLAReport(period api.Period, all []api.SLA, titles map[string]string) Document {
 	all = localizeRuns(all)
 	var shown []api.SLA
@@ -17,6 +18,7 @@ func NewPublicSLAReport(period api.Period, all []api.SLA, titles map[string]stri
 			a.Service = titles[a.Service]
 			a.Direction = ""
 			a.Charges = nil
+			a.Count = a.Confirmed
 			a.Runs = slices.Clone(a.Runs)
 			for i := range a.Runs {
 				a.Runs[i].Inferred = false // that tells of other domains
@@ -46,7 +48,11 @@ func NewPublicSLAReport(period api.Period, all []api.SLA, titles map[string]stri
 
 	d.Figures = domain.listUsersFigures()
 	d.Summary = []Section{uptimes, domain.chartSection(period)}
-	d.Details = []Section{periods, mailSection(rows)}
+	for _, s := range windowSections(domain) {
+		s.Table = s.Table.with("From", "Until", "Left out", "Down meanwhile")
+		d.Details = append(d.Details, s)
+	}
+	d.Details = append(d.Details, periods, mailSection(rows))
 	return d
 }
 

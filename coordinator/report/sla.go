@@ -31,6 +31,10 @@ func NewSLAReport(period api.Period, all []api.SLA) Document {
 		d.Summary = []Section{domain.providerSection(), domain.chartSection(period), domain.incidentSection(incidentsShown)}
 		d.Details = domain.listDetails()
 	}
+	d.Summary = append(d.Summary, excusedSections(domains...)...)
+	if len(domains) > 1 {
+		d.Details = windowSections(domains...)
+	}
 	d.Summary = append(d.Summary, falseAlarmSections(domains)...)
 	return d
 }
@@ -138,6 +142,9 @@ func (d domainAccounts) listUsersFigures() []Figure {
 	if worst.Down > 0 {
 		uptime.Note = formatMinutes(worst.Down) + " of downtime"
 	}
+	if excused := d.countExcused(); excused > 0 {
+		uptime.Note += " outside maintenance, and " + formatMinutes(excused) + " during it"
+	}
 	if worst.Unknown > 0 {
 		uptime.Note += "; " + formatMinutes(worst.Unknown) + " not monitored"
 	}
@@ -240,6 +247,9 @@ func (d domainAccounts) incidentSection(limit int) Section {
 	troubles := d.listTroubles()
 	if len(troubles) == 0 {
 		s.Text = []string{"No incident has affected the uptime."}
+		if d.countExcused() > 0 {
+			s.Text = []string{"Mail was down only during maintenance, which the uptime leaves out."}
+		}
 	}
 	if len(troubles) > limit {
 		s.Notes = []string{
@@ -309,6 +319,7 @@ func (d domainAccounts) listDetails() []Section {
 		all.Title = "All incidents"
 		details = append(details, all)
 	}
+	details = append(details, windowSections(d)...)
 	details = append(details, periodSection(rows), mailSection(own))
 	return append(details, ruleSections(rows)...)
 }

@@ -101,7 +101,7 @@ func TestSLAOfSingleRoutes(t *testing.T) {
 	}
 	wantTexts(t, "the report of four routes", markdownOf(NewSLAReport(may, all)),
 		"| uk | 99.89 % | 44 min | none counted | Acme 99.9 % | No, missed by Acme | Acme: 25 % of the month's fee |",
-		"| new | 99 % (15 h not monitored) | 1 min | none counted | Acme 99.9 % | Unclear | unclear |",
+		"| new | 99 % (15 h not monitored) | 1 min | none counted | Acme 99.9 % | Unclear | Acme: unclear |",
 		"| unseen | not measured |",
 		"| de | 100 % | none | 95.91 % | not set | - | - |")
 
@@ -344,5 +344,25 @@ func TestACreditThatIsNotSetIsNotUnclear(t *testing.T) {
 	wantTexts(t, "the report of one domain", alone, "Not set", "| Unclear | not set |")
 	wantNoTexts(t, "the report of one domain", alone, "| unclear |")
 	wantTexts(t, "the report of two domains", markdownOf(NewSLAReport(may, []api.SLA{a, other})),
-		"| Unclear | not set for Acme |", "| Unclear | unclear |")
+		"| Unclear | Acme: not set |", "| Unclear | Acme: unclear |")
+}
+
+func TestTheTileAndTheTableAgreeOnTheCredit(t *testing.T) {
+	months := []wording.SLAMonth{{IsMet: true}, {}, {NoCredits: true}, {IsMissed: true}, {IsMissed: true, Credit: "3 days"}}
+	for _, first := range months {
+		for _, second := range months {
+			all := wording.SLAStandings{
+				{Provider: "Acme", Months: []wording.SLAMonth{first}}, {Provider: "Beta", Months: []wording.SLAMonth{second}},
+			}
+			answer, note := all.CreditFigure()
+			tile := strings.ToLower(answer + " " + note)
+			for _, s := range all {
+				cell := s.Credit()
+				isNamed := strings.Contains(tile, strings.ToLower(s.Provider))
+				if isNamed != (cell != "none") || isNamed && !strings.Contains(tile, cell) {
+					t.Errorf("the tile says %q, and the row of %s says %q", tile, s.Provider, cell)
+				}
+			}
+		}
+	}
 }

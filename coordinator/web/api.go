@@ -130,6 +130,12 @@ func (s *server) apiEndpoints() []endpoint {
 		handle: s.readers.limit(s.getSLA),
 	}, {
 		method: "GET",
+		path:   "/api/v1/maintenance",
+		about:  "The maintenance windows, past and planned, without those that were withdrawn",
+		answer: []api.Remark{},
+		handle: s.readers.limit(s.getMaintenance),
+	}, {
+		method: "GET",
 		path:   "/api/v1/canaries/{id...}",
 		about:  "An incident's test messages with their addresses, times, Message-IDs and queue IDs",
 		query:  map[string]string{"domain": onlyDomain},

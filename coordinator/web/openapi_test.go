@@ -34,9 +34,10 @@ func whole() (Source, Options) {
 		return []api.DrillResult{{Coordinator: "eu", Destination: "pager", Trigger: api.Accepted, Resolve: api.NotTried}}, nil
 	}
 	return outage(), Options{
-		Reports:  shelf{"delivery/acme/3"},
-		Write:    Write{Drill: drill},
-		Services: map[string]ServiceInfo{"inbound": {}},
+		Reports:     shelf{"delivery/acme/3"},
+		Write:       Write{Drill: drill},
+		Maintenance: func() []api.Remark { return []api.Remark{{Kind: api.Maintenance}} },
+		Services:    map[string]ServiceInfo{"inbound": {}},
 	}
 }
 

@@ -80,6 +80,9 @@ type Options struct {
 	// ReadStyle returns the company's stylesheet for the public view, or fs.ErrNotExist if there is none. It may block.
 	ReadStyle func() ([]byte, error)
 
+	// Maintenance returns all maintenance windows, past and planned.
+	Maintenance func() []api.Remark
+
 	// HistoryProblem says why parts of the history cannot be read, or returns "". A page asks after its own readings.
 	HistoryProblem func() string
 

@@ -52,3 +52,22 @@ func (p Period) String() string {
 	}
 	return p.Begin.Format("2006-01")
 }
+
+// Months returns the months in which an incident has had trouble. Its String is only right if they are one.
+func (in Incident) Months(now time.Time, zone *time.Location) Period {
+	end := in.Onset
+	if in.Closed.IsZero() {
+		end = now
+	}
+	for _, s := range in.Spans {
+		if s.State != Unknown && s.To.After(end) {
+			end = s.To.Add(-time.Nanosecond)
+		}
+	}
+
+	p := MonthOf(in.Onset.In(zone))
+	for last := MonthOf(end.In(zone)); p.Begin.AddDate(0, p.Months-1, 0).Before(last.Begin); {
+		p.Months++
+	}
+	return p
+}

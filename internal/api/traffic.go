@@ -82,6 +82,8 @@ type DirectionTraffic struct {
 type ServiceFigures struct {
 	Day   DirectionTraffic // of the last 24 hours; only Uptime, Mail, Median and P95 are complete
 	Month Uptime           // of the last 30 days
+
+	Unconfirmed int // how many of the day's messages were refused or have not arrived, although no quorum saw trouble
 }
 
 // IncidentSpan is a Span with the ID of the incident in which it lies, which may be "".

@@ -52,8 +52,8 @@ func (f *File) StatusOf(name string) Provider {
 	return p
 }
 
-// Window is planned maintenance. No alerts are sent during it, and the SLA report lists these minutes separately. A
-// window that has passed stays in the history, so you can remove it from the file.
+// Window is planned maintenance. No alerts are sent during it, and the SLA report lists these minutes separately. It
+// counts only from the time at which you apply it. A window that has passed stays in the history, so you can remove it from the file.
 type Window struct {
 	// From is its start, as "2027-03-06 22:00" in the monitor's zone, or with an offset as in RFC 3339.
 	// A day in place of the date makes it weekly: "Sat 22:00", or with a zone of its own,
@@ -99,6 +99,11 @@ type SLA struct {
 
 	// Credits are owed when the provider misses its SLA target. Default: the preset's.
 	Credits []Credit `yaml:"credits,omitempty"`
+
+	// Since is the first month of these terms, such as 2026-11. They replace what was entered for that month and the later
+	// ones, so this corrects a mistake in a past month. The report says so. Remove it, or name a later month, before you
+	// enter a new contract. Default: the month in which you apply them.
+	Since string `yaml:"since,omitempty"`
 }
 
 // Credit is owed when a month's uptime falls below a threshold.
@@ -259,6 +264,9 @@ func (c checker) checkSLA(at string, s *SLA) {
 		}
 	}
 
+	if _, err := time.Parse("2006-01", s.Since); err != nil && s.Since != "" {
+		c.errorf(at+".since", "expected a month such as 2026-11")
+	}
 	if s.Zone != "" {
 		c.warnf(at+".zone",
 			"this setting no longer acts, because all months begin in the `zone` at the top of the file: remove it")

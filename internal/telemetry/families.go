@@ -64,6 +64,8 @@ var Families = []Family{
 		"The share of the watched time that was not downtime, in the last 24h and the last 30d."},
 	{"mailquorum_last_day_canaries", Gauge, byService("fate"),
 		"The scheduled test messages of the last 24 hours that count: on_time, late, not_arrived and refused."},
+	{"mailquorum_last_day_unconfirmed_canaries", Gauge, byService(),
+		"Those of them that were refused or have not arrived while no quorum saw trouble. It is absent if there are none."},
 	{"mailquorum_last_day_latency_seconds", Gauge, byService("percentile"),
 		"The 50th and 95th percentile of their delivery times."},
 	{"mailquorum_incident_open", Gauge, byService(),

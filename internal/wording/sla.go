@@ -23,6 +23,10 @@ const (
 	CreditNote  = "Credits are estimates, and your contract prevails."
 	UnclearNote = `"Unclear" means that the result depends on time that was not monitored, or on downtime for which no provider has been named.`
 
+	WindowsNote = "The minutes are those of the direction that has lost the most. " +
+		"Windows that overlap each count their common minutes."
+	HowToWithdraw = "To count such downtime again, run: mailquorum maintenance --withdraw ID"
+
 	RunningMonthNote = "The month is not complete. The result and the credit are for the whole month, " +
 		"if there is no more downtime, so they may still change."
 )
@@ -189,20 +193,43 @@ func (s SLAStanding) ErrorBudget() string {
 
 func (s SLAStanding) isRunning() bool { return s.hasTarget() && s.Months[len(s.Months)-1].IsRunning }
 
+// creditState is what is known of a provider's credit. The later ones matter more to a reader.
+type creditState int
+
+const (
+	noCredit creditState = iota
+	creditNotSet
+	creditUnclear
+	creditInContract // the target is missed, but the file names no credit for that
+	creditDue
+)
+
+var creditWords = map[creditState]string{
+	noCredit: "none", creditNotSet: "not set", creditUnclear: "unclear", creditInContract: "see the contract",
+}
+
+func (s SLAStanding) creditState() creditState {
+	switch {
+	case s.hasCredit():
+		return creditDue
+	case s.isMissed():
+		return creditInContract
+	case s.isCreditUnclear():
+		return creditUnclear
+	case s.IsUnclear():
+		return creditNotSet
+	}
+	return noCredit
+}
+
 // Credit says what may be due. It is empty without a target.
 func (s SLAStanding) Credit() string {
 	due := s.creditedMonths()
 	switch {
 	case len(s.Months) == 0:
 		return ""
-	case len(due) == 0 && s.isMissed():
-		return "see the contract" + s.inferredNote()
-	case len(due) == 0 && s.isCreditUnclear():
-		return "unclear"
-	case len(due) == 0 && s.IsUnclear():
-		return "not set"
 	case len(due) == 0:
-		return "none"
+		return creditWords[s.creditState()] + s.inferredNote()
 	case len(due) > 1:
 		return fmt.Sprintf("for %d months", len(due)) + s.inferredNote()
 	}
@@ -291,37 +318,29 @@ func (all SLAStandings) Met() string {
 
 // Credits says what may be due from whom. It is empty without a target.
 func (all SLAStandings) Credits() string {
-	isListed := func(s SLAStanding) bool { return s.hasCredit() || s.inferredNote() != "" }
-	due := all.describeEach(isListed, func(s SLAStanding) string { return s.Provider + ": " + s.Credit() })
-	switch {
-	case due != nil:
-		return strings.Join(due, "; ")
-	case slices.ContainsFunc(all, SLAStanding.isMissed):
-		return "see the contract"
-	case slices.ContainsFunc(all, SLAStanding.isCreditUnclear):
-		return "unclear"
-	case all.HasUnclear():
-		return "not set for " + And(all.describeEach(SLAStanding.IsUnclear, SLAStanding.name))
+	isOpen := func(s SLAStanding) bool { return s.creditState() != noCredit }
+	if open := all.describeEach(isOpen, func(s SLAStanding) string { return s.Provider + ": " + s.Credit() }); open != nil {
+		return strings.Join(open, "; ")
 	}
 	return onlyIf(slices.ContainsFunc(all, SLAStanding.hasTarget), "none")
 }
 
-// CreditFigure says in a word or two whether a credit may be due, and from whom.
+// CreditFigure says in a word or two whether a credit may be due, and from whom. Both are in the words of
+// SLAStanding.Credit, which the table below it has.
 func (all SLAStandings) CreditFigure() (answer, providers string) {
-	describe := func(s SLAStanding) string { return s.Provider + s.inferredNote() }
-	if from := all.describeEach(SLAStanding.hasCredit, describe); from != nil {
-		return "May be due", "from " + And(from)
+	open := slices.DeleteFunc(slices.Clone(all), func(s SLAStanding) bool { return s.creditState() == noCredit })
+	if len(open) == 0 {
+		return "None", ""
 	}
-	if slices.ContainsFunc(all, SLAStanding.isMissed) {
-		return "Unknown", all.Credits()
+
+	first := slices.MaxFunc(open, func(a, b SLAStanding) int { return cmp.Compare(a.creditState(), b.creditState()) })
+	if first.hasCredit() {
+		return "May be due", all.Credits()
 	}
-	if slices.ContainsFunc(all, SLAStanding.isCreditUnclear) {
-		return "Unclear", ""
+	if len(open) == 1 {
+		return Capitalize(creditWords[first.creditState()]), "for " + first.Provider + first.inferredNote()
 	}
-	if unset := all.describeEach(SLAStanding.IsUnclear, SLAStanding.name); unset != nil {
-		return "Not set", "for " + And(unset)
-	}
-	return "None", ""
+	return Capitalize(creditWords[first.creditState()]), all.Credits()
 }
 
 // ProviderCaveats are what a reader must know about a table of providers.

@@ -22,6 +22,7 @@ const (
 	timesByRegion = "Delivery time by region"
 	lossByRegion  = "Loss by region (lags by 5 minutes or more): not arrived in time or refused, share of 30 minutes"
 	regionViews   = "The verdict, and what each region sees"
+	undelivered   = "Refused or not arrived, 24 h"
 	overallTimes  = "Delivery time"
 	quorumFigure  = "Regions that see mail fail now"
 	quorumGraph   = "Regions that see mail fail, and how many must agree"
@@ -64,10 +65,10 @@ func (b *bubble) readPageFigures() pageFigures {
 	today := read(day)
 	uptime, _ := read(30 * day).Uptime.Percent()
 	return pageFigures{now, map[string]float64{
-		"Uptime, 30 days":   math.Floor(100*uptime+1e-6) / 1e4,
-		"Not arrived, 24 h": float64(today.Mail.NotArrived()) / float64(today.Mail.Counted()),
-		"Median":            today.Median.Seconds(),
-		"95th percentile":   today.P95.Seconds(),
+		"Uptime, 30 days": math.Floor(100*uptime+1e-6) / 1e4,
+		undelivered:       float64(today.Mail.NotArrived()) / float64(today.Mail.Counted()),
+		"Median":          today.Median.Seconds(),
+		"95th percentile": today.P95.Seconds(),
 	}}
 }
 
@@ -128,18 +129,18 @@ func TestGrafanaEveryTwoMinutes(t *testing.T) {
 	t.Run("the table has the page's figures", func(t *testing.T) {
 		p := p.in(t)
 		for _, r := range []api.Range{calm, cutOff, refusal} {
-			if row := p.wantTableOfPage(r.To, pages); row["Uptime, 30 days"] != 1 || row["Not arrived, 24 h"] != 0 {
+			if row := p.wantTableOfPage(r.To, pages); row["Uptime, 30 days"] != 1 || row[undelivered] != 0 {
 				t.Errorf("before any outage, the table has %v", row)
 			}
 		}
-		if row := p.wantTableOfPage(hold.To, pages); row["Not arrived, 24 h"] == 0 || row["Regions that see it fail"] != 3 ||
+		if row := p.wantTableOfPage(hold.To, pages); row[undelivered] == 0 || row["Regions that see it fail"] != 3 ||
 			wording.SeverityLabels[wording.Severity(row["State"])] != "stuck" || row["Last arrival"] < 45*60 {
 			t.Errorf("while mail is held, the table has %v", row)
 		}
-		if row := p.wantTableOfPage(drained.To, pages); row["Not arrived, 24 h"] != 0 || row["Uptime, 30 days"] == 1 {
+		if row := p.wantTableOfPage(drained.To, pages); row[undelivered] != 0 || row["Uptime, 30 days"] == 1 {
 			t.Errorf("after the backlog has drained, the table has %v", row)
 		}
-		if row := p.wantTableOfPage(loss.To, pages); row["Not arrived, 24 h"] == 0 {
+		if row := p.wantTableOfPage(loss.To, pages); row[undelivered] == 0 {
 			t.Errorf("while a third is lost, the table has %v", row)
 		}
 		if rows := p.readTable(hold.To); rows[Inbound]["Urgency"] <= rows[Internal]["Urgency"] || len(rows) != 3 {
@@ -257,7 +258,7 @@ func TestGrafanaEveryTwoMinutes(t *testing.T) {
 func (p *prometheus) checkManual(at time.Time) {
 	manual, err := os.ReadFile("../../docs/metrics.md")
 	queries := regexp.MustCompile(`(?m)^# .*\n((?:[a-z (/].*\n){1,2})(?:\n|`+"```)").FindAllSubmatch(manual, -1)
-	columns := []string{"State", "Uptime, 30 days", "Not arrived, 24 h", "95th percentile", "Regions that see it fail"}
+	columns := []string{"State", "Uptime, 30 days", undelivered, "95th percentile", "Regions that see it fail"}
 	if err != nil || len(queries) != len(columns) {
 		p.Fatalf("the manual has %d queries of one or two lines (%v), want %d", len(queries), err, len(columns))
 	}
@@ -401,9 +402,34 @@ func TestGrafanaTellsAFlakyRegionFromAnOutage(t *testing.T) {
 			p.wantFigure(quorumFigure, flaky.To, "too few for a quorum", 1)
 			p.wantFigure(quorumFigure, now, "enough for a quorum", 3)
 
+			for _, direction := range []string{"inbound", "outbound", "internal"} {
+				if values, _ := open(overallLoss, flaky.To).read(direction, calm.From, flaky.To); slices.Max(append(values, 0)) > 0 {
+					t.Errorf("one flaky region gives %s mail the loss %v", direction, slices.Compact(values))
+				}
+			}
+			if row := p.readTable(hold.From)[Internal]; row[undelivered] != 0 {
+				t.Errorf("after one region was refused, the table has %v", row)
+			}
+
 			if lines := open(overallLoss, now).lines; len(lines) > 4 || lines["inbound"] == nil {
 				t.Errorf("the loss has the lines %q, want one for each direction", slices.Sorted(maps.Keys(lines)))
 			}
 		})
 	}
+}
+
+func TestGrafanaCountsMailThatAllRegionsSeeRefused(t *testing.T) {
+	var refusal api.Range
+	p := recordMetrics(t, ReferenceFile, time.Minute, nil, func(b *bubble) {
+		time.Sleep(20 * time.Minute)
+		refusal = timed(func() {
+			b.Tenant.Set(mailsim.RcptReply("554 5.3.0 system failure"))
+			time.Sleep(40 * time.Minute)
+		})
+	})
+
+	if row := p.readTable(refusal.To)[Internal]; row[undelivered] < 0.5 {
+		t.Errorf("after all mail was refused for two thirds of the time, the table has %v", row)
+	}
+	p.draw(overallLoss, view{Internal, refusal.From, refusal.To}).wantPeak("internal", refusal.From, refusal.To, 1, 1)
 }

@@ -335,8 +335,8 @@ var otherBugs = []bug{
 	{
 		name:     "wiring: the SLA ignores the provider's rule",
 		file:     "coordinator/records/terms/month.go",
-		old:      `e.Terms.ruleAt(provider,`,
-		new:      `e.Terms.ruleAt(e.service,`,
+		old:      `e.Terms.ruleOf(provider,`,
+		new:      `e.Terms.ruleOf(e.service,`,
 		packages: "./coordinator",
 		run:      "^TestTheSLAFollowsTheProvidersRuleAndNeedsOnlyOneRoute$",
 	},

@@ -122,13 +122,32 @@ func (a *Account) beginRun(at time.Time, last, next Class) {
 	}
 }
 
+// CountExcluded returns how many minutes of a span an account counts as maintenance, and in how many of those mail was
+// down. from and minutes are those of ComputeAccount.
+func (a Account) CountExcluded(s Span, from time.Time, minutes []State) (excluded, down int) {
+	index := func(t time.Time) int { return firstMinute(from, t, len(minutes)) }
+	for _, r := range a.Runs {
+		for i := max(index(r.From), index(s.From)); r.Class == ClassMaintenance && i < min(index(r.To), index(s.To)); i++ {
+			excluded++
+			if minutes[i] >= Losing {
+				down++
+			}
+		}
+	}
+	return excluded, down
+}
+
+// firstMinute returns the index of the first of n minutes that begins at t or later.
+func firstMinute(from, t time.Time, n int) int {
+	return min(max(0, int((t.Sub(from)+time.Minute-1)/time.Minute)), n)
+}
+
 // maintenanceMinutes marks the minutes of announced maintenance, earliest first, up to the
 // rule's allowance.
 func maintenanceMinutes(r Rule, from time.Time, n int, announced []Span) []bool {
 	out := make([]bool, n)
-	firstFrom := func(t time.Time) int { return min(max(0, int((t.Sub(from)+time.Minute-1)/time.Minute)), n) }
 	for _, s := range announced {
-		for i := firstFrom(s.From); i < firstFrom(s.To); i++ {
+		for i, end := firstMinute(from, s.From, n), firstMinute(from, s.To, n); i < end; i++ {
 			out[i] = true
 		}
 	}

@@ -66,7 +66,7 @@ func evaluateUnder(t *testing.T, terms Log, incidents []api.Incident, outcomes .
 func monthOf(terms Log, now time.Time, canaries []downtime.Canary) Month {
 	read := func(string, time.Time, time.Time) ([]downtime.Lane, error) { return downtime.Summarize(canaries), nil }
 	meter := Meter{Terms: terms, Now: now, Read: read}
-	return Month{Begin: monthStart, Now: now, Terms: terms, Measure: meter.Measure, Read: read}
+	return Month{Begin: monthStart, Now: now, Terms: terms, Maintenance: terms.ListWindows(monthStart, now), Measure: meter.Measure, Read: read}
 }
 
 // inboundThrough returns a service whose mail crosses these providers.
@@ -191,7 +191,7 @@ func TestAWindowBeforeTheFirstCanaryChangesNothing(t *testing.T) {
 		}
 
 		m := monthOf(terms, began.Add(time.Hour), canaries)
-		m.Remarks = windows
+		m.Maintenance = windows
 		accounts, err := m.Evaluate(m.Services()[0])
 		if err != nil {
 			t.Fatal(err)

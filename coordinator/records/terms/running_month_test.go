@@ -72,7 +72,7 @@ func termsUnder(minute int, provider string, rule sla.Rule) Terms {
 // evaluateSpans returns the first provider's account at some minute. Mail works after the given spans.
 func evaluateSpans(t rapid.TB, terms Log, spans []downtime.Span, now int, windows ...api.Remark) api.SLA {
 	m := monthOf(terms, atMinute(now), nil)
-	m.Remarks = windows
+	m.Maintenance = windows
 	m.Measure = func(_ string, from, to time.Time) ([]downtime.Span, error) {
 		healthy := downtime.Span{From: spans[len(spans)-1].To, To: to, State: downtime.Up}
 		return downtime.Clip(append(slices.Clone(spans), healthy), from, atMinute(now)), nil

@@ -10,6 +10,7 @@ import (
 
 	"mailquorum/coordinator/records/sla"
 	"mailquorum/internal/api"
+	"mailquorum/internal/decision/quorum"
 	"mailquorum/internal/roster"
 )
 
@@ -49,20 +50,6 @@ func (t Terms) IntervalOf(service string) time.Duration {
 func (t Terms) PathOf(service string) *roster.Path {
 	s, _ := t.roster.findService(service)
 	return s.Path
-}
-
-// listWindows returns the windows, with each occurrence of a weekly one up to until. Those begin with the
-// terms: adding a weekly window must not excuse the past.
-func (t Terms) listWindows(until time.Time) (all []Window) {
-	for _, planned := range t.Windows {
-		for _, w := range planned.Expand(t.From, until) {
-			if planned.isWeekly() && w.From.Before(t.From) {
-				w.From = t.From
-			}
-			all = append(all, w)
-		}
-	}
-	return all
 }
 
 // Log is all terms, oldest first. The first also holds before its time. It must not be empty.
@@ -158,22 +145,45 @@ func (l Log) Services() (all []roster.Service) {
 	return all
 }
 
-// ruleAt returns a provider's rule at t. If none promised anything until then, it returns the first that
-// does: people enter a contract's terms when they first need a report.
-func (l Log) ruleAt(provider string, t time.Time) sla.Rule {
-	now := l.indexAt(t)
-	earlier := slices.Clone(l[:now+1])
-	slices.Reverse(earlier)
+// ruleOf returns a provider's rule for the month that begins at a time. That is the rule at the month's end, unless a later
+// one names this month or an earlier as its first. corrected is then when that was entered. If none promised anything until
+// the month's end, it is the first that does: people enter a contract's terms when they first need a report.
+func (l Log) ruleOf(provider string, begin time.Time) (_ sla.Rule, corrected time.Time) {
+	month, end := begin.Format("2006-01"), l.indexAt(begin.AddDate(0, 1, 0))
+	for i := len(l) - 1; i > end; i-- {
+		rule := l[i].Rules[provider]
+		if rule.Since == "" || rule.Since > month {
+			continue
+		}
 
-	for _, other := range slices.Concat(earlier, l[now+1:]) {
-		if rule := other.Rules[provider]; rule.Promise > 0 {
-			return rule
+		for i > end && bytes.Equal(encode(l[i-1].Rules[provider]), encode(rule)) {
+			i--
+		}
+		if i > end {
+			corrected = l[i].From
+		}
+		return rule, corrected
+	}
+
+	earlier := slices.Clone(l[:end+1])
+	slices.Reverse(earlier)
+	for _, other := range slices.Concat(earlier, l[end+1:]) {
+		if rule := other.Rules[provider]; rule.Since <= month && (rule.Promise > 0 || rule.Since != "") {
+			return rule, corrected
 		}
 	}
-	if rule, ok := l[now].Rules[provider]; ok {
-		return rule
+	if rule, ok := l[end].Rules[provider]; ok && rule.Since <= month {
+		return rule, corrected
 	}
-	return sla.PlainRule()
+	return sla.PlainRule(), corrected
+}
+
+// countQuorum returns how many regions make a quorum for a service.
+func (t Terms) countQuorum(service string) int {
+	s, _ := t.roster.findService(service)
+	ro := t.roster.rest
+	ro.Services = []roster.Service{s}
+	return quorum.For(&ro, service).Size()
 }
 
 // listWatches returns how a service was monitored under each of the terms.
@@ -190,23 +200,4 @@ type watch struct {
 	from    time.Time
 	service roster.Service
 	exists  bool
-}
-
-// Maintenance returns a service's windows, without those of other providers on its path. An edit that
-// removes a window ends it, but takes back nothing that has passed. Weekly windows are listed up to until.
-func (l Log) Maintenance(service, provider string, until time.Time) (spans []sla.Span) {
-	for i, t := range l {
-		for _, w := range t.listWindows(until) {
-			span := sla.Span{From: w.From, To: w.Until}
-			if i+1 < len(l) && l[i+1].From.Before(span.To) {
-				span.To = l[i+1].From
-			}
-
-			isOwn := slices.Contains(w.Services, service) && (w.Provider == "" || w.Provider == provider)
-			if isOwn && span.From.Before(span.To) && !slices.Contains(spans, span) {
-				spans = append(spans, span)
-			}
-		}
-	}
-	return spans
 }

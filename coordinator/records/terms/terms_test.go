@@ -32,10 +32,10 @@ func TestAWeeklyWindowCountsOnlyWhileItsTermsAreInForce(t *testing.T) {
 	}
 
 	var got []string
-	for _, span := range saved.Maintenance("in", "acme", at(31, 0)) {
-		got = append(got, span.From.Format("2 15h-")+span.To.Format("2 15h"))
+	for _, span := range saved.ListWindows(at(1, 0), at(31, 0)) {
+		got = append(got, span.From.Format("2 15h-")+span.Until.Format("2 15h"))
 	}
-	if want := []string{"8 23h-9 02h", "15 22h-16 00h", "16 00h-16 02h", "22 22h-23 01h"}; !slices.Equal(got, want) {
+	if want := []string{"8 23h-9 02h", "15 22h-16 02h", "22 22h-23 01h"}; !slices.Equal(got, want) {
 		t.Errorf("days and hours of maintenance in August = %q, want %q", got, want)
 	}
 }

@@ -1,13 +1,15 @@
 package terms
 
 import (
+	"crypto/sha256"
+	"fmt"
 	"time"
 
 	"mailquorum/internal/api"
 )
 
 // Window is planned maintenance from the configuration file. It acts like a remark of kind
-// api.Maintenance, but no remark can end it.
+// api.Maintenance, but no remark can end it early.
 type Window struct {
 	Services []string   `json:"Services"` // at least one
 	Provider string     `json:"Provider"` // that has announced it; "": it counts in the SLA of all
@@ -15,6 +17,26 @@ type Window struct {
 	Until    time.Time  `json:"Until"`
 	Weekly   api.Weekly `json:"Weekly,omitzero"` // in place of From and Until
 	Text     string     `json:"Text"`
+}
+
+// Remark returns a window that is not weekly as a remark. All coordinators derive the same ID. Its underscore is not valid
+// in the ID of a signed remark, so a stolen key cannot hide a silence behind a window's announcement.
+func (w Window) Remark() api.Remark {
+	sum := sha256.Sum256(fmt.Appendf(nil, "%d %d %s%s", w.From.Unix(), w.Until.Unix(), w.Provider, w.Text))
+	r := api.Remark{
+		ID:       fmt.Sprintf("%s%.8x", api.FileWindowPrefix, sum),
+		Made:     w.From.UTC(),
+		Kind:     api.Maintenance,
+		Author:   "the configuration file",
+		Services: w.Services,
+		From:     w.From.UTC(),
+		Until:    w.Until.UTC(),
+		Text:     w.Text,
+	}
+	if w.Provider != "" {
+		r.Providers = []string{w.Provider}
+	}
+	return r
 }
 
 func (w Window) isWeekly() bool { return w.Weekly != api.Weekly{} }
