@@ -71,9 +71,9 @@ func holdMail(t *testing.T, dir string) (views []view) {
 	resolve := awaitMessage(t, w, " has recovered")
 	time.Sleep(20 * time.Second)
 
-	// By the agents' own journals, so many mails waited for more than 10 s, give or take a second.
+	// By the agents' own journals, so many mails waited for more than 30 s, give or take a second.
 	n, all := takeView(t, w, "eu-west").Incident.Mail.Sent, w.CountSent(t, first)
-	if least, most := all-w.CountSent(t, released.Add(-11*time.Second)), all-w.CountSent(t, released.Add(-9*time.Second)); n < least || n > most {
+	if least, most := all-w.CountSent(t, released.Add(-31*time.Second)), all-w.CountSent(t, released.Add(-29*time.Second)); n < least || n > most {
 		t.Errorf("the incident counts %d mails, the agents %d to %d", n, least, most)
 	}
 
