@@ -12,7 +12,7 @@ import (
 // reopens the last one if late observations show that this lasted longer.
 func (o *outage) suspect(x *member, from, until time.Time) {
 	isLast := func(d api.Suspicion) bool {
-		return d.Service == x.Service && d.To.Equal(x.Blocked) && from.Before(d.To)
+		return d.Service == x.Service && d.To.Equal(x.Blocked) && (from.Before(d.To) || from.Equal(d.From))
 	}
 	if i := slices.IndexFunc(o.Suspicions, isLast); i >= 0 && o.openSuspicion(x.Service) == nil {
 		o.Suspicions[i].To = time.Time{}

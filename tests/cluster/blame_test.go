@@ -420,7 +420,7 @@ func (r row) checkDowntime(b *bubble) {
 			}
 		}
 		if !maps.Equal(got, r.down) {
-			b.Errorf("at %s, the downtime names %v, want %v", region, got, r.down)
+			b.Errorf("at %s, the downtime names %v, want %v: %+v", region, got, r.down, c.Incidents()[0].Suspicions)
 		}
 	}
 }

@@ -85,13 +85,14 @@ const holdSamples = 6
 // is waited for until its deadline.
 func (s *scope) waitingGap(b *blockage, alertAfter time.Duration) time.Duration {
 	isShort := b.until.Sub(b.from) < alertAfter
+	isRefusal := b.common.kind != absent || b.common.Reply.Code >= 400 // mail that is refused after DATA is awaited too
 	mayHaveBounced := func(route int) bool { return s.service().Routes[route].MaySuppress }
 	switch {
-	case isShort && b.common.kind != absent:
+	case isShort && isRefusal:
 		return s.timing.Scale(shortRefusalGap)
 	case isShort && s.countSparedTurns() == 0: // or else hourlyLimit leaves no room
 		return alertAfter / holdSamples
-	case b.common.kind != absent, slices.ContainsFunc(s.routes.Members(), mayHaveBounced):
+	case isRefusal, slices.ContainsFunc(s.routes.Members(), mayHaveBounced):
 		return s.timing.Scale(refusalGap)
 	}
 	return s.timing.Deadline
