@@ -4,11 +4,12 @@ import (
 	"bytes"
 	"cmp"
 	"encoding/xml"
-	"io"
 	"regexp"
 	"slices"
 	"strings"
 	"time"
+
+	"golang.org/x/net/html/charset"
 
 	"mailquorum/internal/api"
 )
@@ -19,6 +20,9 @@ const maxDepth = 64
 // item has the text of each child of an Atom entry or an RSS item, by its name.
 type item map[string]string
 
+// declaresEncoding matches the start of a document that names another encoding than one of Unicode, in lower case.
+var declaresEncoding = regexp.MustCompile(`^<\?xml[^>]*encoding\s*=\s*["']([^u]|u[^t])`)
+
 // parseAtomOrRSS reads Atom (RFC 4287) and RSS 2.0. Package xml expands no entities of a DTD, and fetches nothing.
 func parseAtomOrRSS(body []byte, now time.Time) (entries []entry, err error) {
 	start := bytes.ToLower(body[:min(len(body), 512)])
@@ -26,9 +30,12 @@ func parseAtomOrRSS(body []byte, now time.Time) (entries []entry, err error) {
 		return nil, errWebPage
 	}
 
-	d := xml.NewDecoder(bytes.NewReader(bytes.ToValidUTF8(body, []byte("?"))))
+	if !declaresEncoding.Match(start) { // one stray byte must not cost all notices
+		body = bytes.ToValidUTF8(body, []byte("?"))
+	}
+	d := xml.NewDecoder(bytes.NewReader(body))
 	d.Entity = xml.HTMLEntity
-	d.CharsetReader = func(_ string, r io.Reader) (io.Reader, error) { return r, nil } // ASCII is enough
+	d.CharsetReader = charset.NewReaderLabel
 
 	for depth := 0; len(entries) < maxItems; {
 		token, err := d.Token()

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"mailquorum/internal/api"
+	"mailquorum/probes/message"
 )
 
 // maxItems is how many items of any list in a feed are read. Feeds list the newest first.
@@ -70,12 +71,11 @@ func (l *list[T]) UnmarshalJSON(b []byte) error {
 
 // parseTime reads the times of RFC 3339 and RFC 822. It returns zero for any other text.
 func parseTime(s string) time.Time {
-	for _, layout := range []string{time.RFC3339, "Mon, 2 Jan 2006 15:04:05 -0700", "Mon, 2 Jan 2006 15:04:05 MST"} {
-		if t, err := time.Parse(layout, strings.TrimSpace(s)); err == nil {
-			return t.UTC()
-		}
+	if t, err := time.Parse(time.RFC3339, strings.TrimSpace(s)); err == nil {
+		return t.UTC()
 	}
-	return time.Time{}
+	t, _ := message.ParseDate(s)
+	return t
 }
 
 // earlier returns the earlier of two times, of which either may be unset.

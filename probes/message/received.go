@@ -48,10 +48,10 @@ func (h Header) Hops() []probes.Hop {
 // Servers depart from that grammar freely, so it refuses nothing.
 func parseReceived(value string) probes.Hop {
 	clauses, date := cutDate(value)
-	at, rest := parseDate(date)
+	at, rest := ParseDate(date)
 	if at.IsZero() { // a semicolon follows the date, too
 		before, date := cutDate(clauses)
-		if t, more := parseDate(date); !t.IsZero() {
+		if t, more := ParseDate(date); !t.IsZero() {
 			clauses = before
 			at = t
 			rest = more
@@ -146,9 +146,9 @@ var zones = map[string]string{
 
 var weekday = regexp.MustCompile(`(?i)^(?:mon|tue|wed|thu|fri|sat|sun)[a-z]*$`)
 
-// parseDate returns the date at the start of s in UTC, and the words after it. It returns
+// ParseDate returns the date at the start of s in UTC, and the words after it. It returns
 // the zero time if it finds no plausible date.
-func parseDate(s string) (at time.Time, rest []string) {
+func ParseDate(s string) (at time.Time, rest []string) {
 	words := bareWords(strings.ReplaceAll(s[:min(len(s), 200)], ",", " "))
 	if len(words) > 0 && weekday.MatchString(words[0]) {
 		words = words[1:]

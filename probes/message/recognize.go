@@ -238,7 +238,7 @@ func (m Message) alteredBody(mail []byte) string {
 func canonicalField(name, value string) string {
 	switch strings.ToLower(name) {
 	case "date":
-		if at, _ := parseDate(value); !at.IsZero() {
+		if at, _ := ParseDate(value); !at.IsZero() {
 			return at.String()
 		}
 	case "x-mailquorum-canary":
