@@ -256,7 +256,7 @@ func TestTheRunbooksSilences(t *testing.T) {
 	_, status := h.try("status")
 	h.wantAbsent(status, "silence of")
 
-	h.want(exitOK, "maintenance provider.test-internal --from 22:00 --until 02:00", " 22:00 UTC until ", " 02:00 UTC\n")
+	h.want(exitOK, "maintenance provider.test-internal --from 22:00 --until 02:00", " 22:00 UTC (to", " 02:00 UTC")
 }
 
 func TestAnInvitationLastsADay(t *testing.T) {

@@ -231,11 +231,11 @@ func TestConfigCheckSaysWhatEachSLAAllows(t *testing.T) {
 func TestConfigCheckAndApplyWarnOfSlips(t *testing.T) {
 	h := newWorld(t).newHost("eu")
 	h.want(exitOK, h.initLine()+" --no-check")
-	h.edit("account: inside", "account: inside\n    gateway: none")
+	h.edit("account: inside", "account: inside\n    gateway: direct")
 	h.addToFile("providers: {a: {sla: {promise: 0.999}, maintenance: [{from: Sat 22:00, until: Sat 02:00}]}}\n")
 	for _, line := range []string{"config check", "apply --dry-run"} {
 		_, out := h.try(line)
-		h.wantPresent(out, "148 hours a week. If that is too long", "an uptime of 0.999 %", "`gateway: none` is read as")
+		h.wantPresent(out, "148 hours a week. If that is too long", "an uptime of 0.999 %", "`gateway: direct` is read as")
 	}
 }
 

@@ -16,6 +16,7 @@ import (
 	"mailquorum/cmd/wizard"
 	"mailquorum/internal/api"
 	"mailquorum/internal/roster"
+	"mailquorum/internal/typed"
 	"mailquorum/internal/wording"
 )
 
@@ -110,7 +111,14 @@ func user() string {
 
 // formatZoned formats t in the location of now.
 func formatZoned(t, now time.Time) string {
-	return t.In(now.Location()).Format("Mon 2006-01-02 15:04 MST")
+	t = t.In(now.Location())
+	day := ""
+	for ahead, word := range map[int]string{-1: " (yesterday)", 0: " (today)", 1: " (tomorrow)"} {
+		if now.AddDate(0, 0, ahead).Format(time.DateOnly) == t.Format(time.DateOnly) {
+			day = word
+		}
+	}
+	return t.Format("Mon 2006-01-02 15:04 MST") + day
 }
 
 func newIncidentsNote() *cobra.Command {
@@ -171,7 +179,7 @@ func describeUpdate(r api.Remark, readers string) string {
 // sendConfirmation turns a note into the record of when the provider confirmed the incident. at is a time, or "none".
 func (s *remarkClient) sendConfirmation(cmd *cobra.Command, r api.Remark, at string) error {
 	r.Kind = api.ProviderConfirmed
-	if r.Withdraws = at == "none"; r.Withdraws {
+	if _, r.Withdraws = typed.Keyword(at, "none"); r.Withdraws {
 		return s.sendRemark(cmd, r, func(r api.Remark) string {
 			return r.Incident + ": the provider's confirmation is withdrawn"
 		})
@@ -207,7 +215,7 @@ all mail that passes through it. ` + effect,
 			if until+length == "" {
 				return usageErrorf("say how long it lasts, as in `mailquorum %s %s`", kind, suggestLength(args, from))
 			}
-			if _, _, err := api.ParseSpan(from, until, length, time.Time{}); err != nil { // checks only the syntax
+			if err := api.CheckSpan(from, until, length); err != nil {
 				return usageErrorf("--from, --until and --for: %v", err)
 			}
 
@@ -271,7 +279,7 @@ func describeSilence(status api.Status, r api.Remark) string {
 // argument, if it looks like one.
 func suggestLength(args []string, from string) string {
 	length, last := "2h", len(args)-1
-	if _, _, err := api.ParseSpan("", "", args[last], time.Time{}); err == nil && last > 0 {
+	if api.CheckSpan("", "", args[last]) == nil && last > 0 {
 		args, length = args[:last], args[last]
 	}
 

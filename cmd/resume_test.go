@@ -65,8 +65,8 @@ func TestResumeSaysWhatItHasEnded(t *testing.T) {
 		{ID: "planned", Kind: api.Maintenance, From: now.Add(time.Hour), Until: now.Add(2 * time.Hour)},
 	}}
 	for id, want := range map[string]string{
-		"active":   "Ended the silence of all domains from Mon 2027-01-04 09:00 UTC until Mon 2027-01-04 10:00 UTC.",
-		"planned":  "Cancelled the maintenance of all domains from Mon 2027-01-04 10:00 UTC",
+		"active":   "Ended the silence of all domains from Mon 2027-01-04 09:00 UTC (today) until Mon 2027-01-04 10:00 UTC (today).",
+		"planned":  "Cancelled the maintenance of all domains from Mon 2027-01-04 10:00 UTC (today)",
 		"unlisted": "Ended unlisted.",
 	} {
 		if got := describeEnd(status, api.Remark{Kind: api.End, Of: id}); !strings.HasPrefix(got, want) {

@@ -13,13 +13,10 @@ import (
 	"os"
 	"os/signal"
 	"runtime"
-	"slices"
 	"strings"
 	"syscall"
-	"time"
 
 	"github.com/spf13/cobra"
-	"github.com/spf13/pflag"
 
 	"mailquorum/agent/check"
 	"mailquorum/cmd/wizard"
@@ -139,6 +136,7 @@ an alert. A real outage sends one alert, with the evidence attached.
 		SilenceErrors:     true,
 		SilenceUsage:      true,
 		DisableAutoGenTag: true,
+		PersistentPreRun:  readNames,
 	}
 	root.SetVersionTemplate("mailquorum {{.Version}}\n")
 	root.Flags().Bool("version", false, "print the version")
@@ -243,46 +241,6 @@ func failUnless(ok bool) error {
 		return nil
 	}
 	return exitError{code: exitFailure}
-}
-
-// durationFlag adds a flag for a positive duration. A value of 0 means that it has no default.
-func durationFlag(cmd *cobra.Command, d *time.Duration, name string, value time.Duration, usage string) {
-	cmd.Flags().DurationVar(d, name, value, usage)
-	flag := cmd.Flag(name)
-	if value == 0 {
-		flag.DefValue = "" // keeps "(default 0s)" out of the help
-	}
-
-	const want = "a duration above 0 and below 290 years, such as 90s or 5m"
-	flag.Value = checkedValue{flag.Value, func() bool { return *d > 0 }, want}
-}
-
-// outputFlag adds -o and --output, which take one of the choices. The first is the default.
-func outputFlag(cmd *cobra.Command, s *string, choices ...string) {
-	want := "one of " + strings.Join(choices, ", ")
-	cmd.Flags().StringVarP(s, "output", "o", choices[0], want)
-	flag := cmd.Flag("output")
-	flag.Value = checkedValue{flag.Value, func() bool { return slices.Contains(choices, *s) }, want}
-}
-
-// formatFlag is outputFlag for a report, which also takes -f and --format.
-func formatFlag(cmd *cobra.Command, s *string, choices ...string) {
-	outputFlag(cmd, s, choices...)
-	cmd.Flags().VarP(cmd.Flag("output").Value, "format", "f", "the same as --output")
-}
-
-// checkedValue validates a flag after it is set.
-type checkedValue struct {
-	pflag.Value
-	valid func() bool
-	want  string
-}
-
-func (v checkedValue) Set(s string) error {
-	if v.Value.Set(s) != nil || !v.valid() {
-		return errors.New("expected " + v.want)
-	}
-	return nil
 }
 
 // version is a variable so that deploy/package/build.sh can set it.

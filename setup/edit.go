@@ -11,6 +11,8 @@ import (
 	"github.com/goccy/go-yaml"
 	"github.com/goccy/go-yaml/ast"
 	"github.com/goccy/go-yaml/parser"
+
+	"mailquorum/internal/typed"
 )
 
 // Fields are the fields of a YAML mapping, each as "name: value" on one line.
@@ -90,10 +92,14 @@ func addEntry(file, section string, e entry) (string, error) {
 		section, e.flowStyle())
 }
 
-// normalize returns a file without a byte order mark and with the line ends of Unix. restore undoes that.
+// normalize returns a file in UTF-8, without a byte order mark and with the line ends of Unix. restore undoes that, except
+// that a file in UTF-16 stays in UTF-8.
 func normalize(file string) (text string, restore func(string) string) {
-	text = strings.TrimPrefix(file, "\ufeff")
-	mark := strings.TrimSuffix(file, text)
+	text = string(typed.Text([]byte(file)))
+	mark := ""
+	if text != file {
+		mark = "\ufeff"
+	}
 	newline := "\n"
 	if strings.Contains(text, "\r\n") {
 		newline = "\r\n"

@@ -5,13 +5,14 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"os"
 	"time"
 
 	"mailquorum/internal/cluster/bundle"
 	"mailquorum/internal/cluster/mesh"
 	"mailquorum/internal/cluster/node"
+	"mailquorum/internal/config"
 	"mailquorum/internal/roster"
+	"mailquorum/internal/typed"
 	"mailquorum/internal/wait"
 	"mailquorum/probes/outbound"
 )
@@ -92,14 +93,17 @@ func DecodeInvitation(content []byte) (*Invitation, error) {
 	return inv, nil
 }
 
+// maxInvitation is the size of the largest file that is read as an invitation, in bytes.
+const maxInvitation = 8 << 20
+
 // ReadInvitationFile reads the file that `mailquorum region add` has written.
 func ReadInvitationFile(file string) (*Invitation, error) {
-	content, err := os.ReadFile(file)
+	content, err := config.ReadBytes(file, maxInvitation)
 	if err != nil {
 		return nil, fmt.Errorf("reading the invitation: %w", err)
 	}
 
-	inv, err := DecodeInvitation(content)
+	inv, err := DecodeInvitation(typed.Text(content))
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", file, err)
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/goccy/go-yaml/ast"
 
 	"mailquorum/internal/config"
+	"mailquorum/internal/typed"
 )
 
 // Removal says what RemoveDomain has done.
@@ -37,7 +38,7 @@ func (h Host) RemoveDomain(name string) (Removal, error) {
 	}
 
 	r := Removal{Before: before}
-	text, err := removeEntry(s.original, "domains", name)
+	text, err := removeEntry(s.original, "domains", findSpelling(s.original, name))
 	if err == nil {
 		r.After, err = h.parse(text)
 	}
@@ -62,7 +63,20 @@ func (h Host) RemoveDomain(name string) (Removal, error) {
 }
 
 func (h Host) parse(text string) (*config.File, error) {
-	return config.Parse(h.File, []byte(strings.TrimPrefix(text, "\ufeff")))
+	return config.Parse(h.File, []byte(text))
+}
+
+// findSpelling returns a domain's name as a file has it, such as Example.COM.
+func findSpelling(file, domain string) string {
+	text, _ := normalize(file)
+	if _, m := findSection(text, "domains"); m != nil {
+		for _, pair := range m.Values {
+			if key := pair.Key.GetToken().Value; typed.Name(key) == domain {
+				return key
+			}
+		}
+	}
+	return domain
 }
 
 // removeEntry is the opposite of addEntry. It only deletes text, and fails unless the result means the same as before,

@@ -15,6 +15,7 @@ import (
 	"mailquorum/internal/config"
 	"mailquorum/internal/replace"
 	"mailquorum/internal/secret"
+	"mailquorum/internal/typed"
 )
 
 // Sketch is a configuration that is not written yet: a new one, or a host's file with a further domain.
@@ -36,7 +37,7 @@ func NewSketch(h Host) *Sketch { return &Sketch{Host: h, files: Overlay{}} }
 
 // EditFile returns a sketch that adds accounts and a domain to a host's file, which must be valid.
 func EditFile(h Host) (*Sketch, error) {
-	original, err := os.ReadFile(h.File)
+	original, err := config.ReadBytes(h.File, config.MaxSize)
 	return &Sketch{Host: h, files: Overlay{}, original: string(original)}, err
 }
 
@@ -131,7 +132,7 @@ func (s *Sketch) Read(region string) (*Draft, error) {
 	}
 
 	files := maps.Clone(s.files)
-	files[s.Host.File] = []byte(strings.TrimPrefix(text, "\ufeff"))
+	files[s.Host.File] = typed.Text([]byte(text))
 	return s.Host.ReadDraft(region, files)
 }
 

@@ -80,11 +80,11 @@ func parseViewedTime(r *http.Request, now time.Time) (viewedTime, error) {
 	if at == "" {
 		return v, nil
 	}
-	var isValid bool
-	v.At, isValid = api.ParseDate(at, now.Location())
+	var err error
+	v.At, err = api.ParseDate(at, now.Location())
 	example := now.Add(-roster.Day).Format(inputLayout)
 	switch {
-	case !isValid || v.At.Unix() < 0:
+	case err != nil || v.At.Unix() < 0:
 		return v, fmt.Errorf("%w: at=%s: write a date and a time such as %s. The monitor's time zone is %s",
 			api.ErrInvalid, at, example, now.Location())
 	case v.At.After(now):

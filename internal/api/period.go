@@ -2,9 +2,9 @@ package api
 
 import (
 	"fmt"
-	"strconv"
-	"strings"
 	"time"
+
+	"mailquorum/internal/typed"
 )
 
 // Period is some whole months of the calendar.
@@ -15,21 +15,11 @@ type Period struct {
 
 // ParsePeriod reads a month (2026-11), a quarter (2026-Q4) or a year (2026). The error wraps ErrInvalid.
 func ParsePeriod(s string) (Period, error) {
-	if begin, err := time.Parse("2006-01", s); err == nil {
-		return Period{begin, 1}, nil
+	begin, months, err := typed.Months(s)
+	if err != nil {
+		return Period{}, fmt.Errorf("%w: %q: %v", ErrInvalid, s, err)
 	}
-
-	year, quarter, isQuarter := strings.Cut(strings.ToUpper(s), "-Q")
-	begin, err := time.Parse("2006", year)
-	n, _ := strconv.Atoi(quarter)
-	switch {
-	case err == nil && !isQuarter:
-		return Period{begin, 12}, nil
-	case err == nil && n >= 1 && n <= 4:
-		return Period{begin.AddDate(0, 3*(n-1), 0), 3}, nil
-	}
-	return Period{}, fmt.Errorf("%w: %q: expected a month, a quarter or a year, such as 2026-11, 2026-Q4 or 2026",
-		ErrInvalid, s)
+	return Period{begin, months}, nil
 }
 
 // MonthOf returns the month in which a time lies, by its own time zone.

@@ -1,10 +1,13 @@
 package api
 
 import (
+	"cmp"
 	"fmt"
 	"iter"
 	"strings"
 	"time"
+
+	"mailquorum/internal/typed"
 )
 
 const (
@@ -20,65 +23,43 @@ type Weekly struct {
 	End   time.Duration `json:"End"`
 }
 
-// IsWeekly reports whether a text begins with a day of the week.
+// IsWeekly reports whether a text begins with a day of the week, and has no date.
 func IsWeekly(s string) bool {
-	_, ok := parseWeekday(strings.Fields(s))
-	return ok
+	first, _, _ := strings.Cut(strings.TrimSpace(s), " ")
+	_, isDay := typed.Weekday(first)
+	t, _ := typed.ReadTime(s)
+	return isDay && t.Recurs()
 }
 
 // ParseWeekly reads a start such as "Sat 22:00" or "Saturday 22:00 Europe/London", and an end such as
 // "Sun 02:00". An end without a day means the first such time after the start. zone is the default.
-func ParseWeekly(from, until string, zone *time.Location) (w Weekly, err error) {
-	w.Zone = zone.String()
-	start := strings.Fields(from)
-	if len(start) == 3 {
-		w.Zone = start[2]
-		start = start[:2]
-	}
-	if _, err := time.LoadLocation(w.Zone); err != nil || w.Zone == "Local" {
-		return Weekly{}, fmt.Errorf("unknown time zone %q: expected a name such as Europe/London", w.Zone)
-	}
-
-	end := strings.Fields(until)
+func ParseWeekly(from, until string, zone *time.Location) (Weekly, error) {
+	start, ofStart := typed.ReadTime(from)
+	end, ofEnd := typed.ReadTime(until)
 	period := oneWeek
-	if len(end) == 1 && len(start) > 0 {
-		end = []string{start[0], end[0]}
-		period = oneDay
+	if !end.HasWeekday {
+		end.Weekday, period = start.Weekday, oneDay
 	}
 
-	var isStart, isEnd bool
-	w.Start, isStart = parseTimeOfWeek(start)
-	w.End, isEnd = parseTimeOfWeek(end)
-	if !isStart || !isEnd || w.Start == w.End {
+	sinceSunday := func(t typed.Time) time.Duration {
+		return time.Duration(t.Weekday)*oneDay + t.Clock.Truncate(time.Minute)
+	}
+	w := Weekly{Start: sinceSunday(start), End: sinceSunday(end)}
+	isOfWeek := start.HasWeekday && start.Recurs() && end.Recurs() && (end.Zone == "" || end.Zone == start.Zone)
+	if ofStart != nil || ofEnd != nil || !isOfWeek || w.Start == w.End {
 		return Weekly{}, fmt.Errorf(`from %q until %q: expected two times of the week, such as "Sat 22:00" and "Sun 02:00"`,
 			from, until)
 	}
 	if w.End < w.Start {
 		w.End += period
 	}
+
+	zone, err := typed.Zone(cmp.Or(start.Zone, zone.String()))
+	if err != nil {
+		return Weekly{}, fmt.Errorf("%q: %w", start.Zone, err)
+	}
+	w.Zone = zone.String()
 	return w, nil
-}
-
-// parseTimeOfWeek reads a day and a time, and returns the time since Sunday 00:00.
-func parseTimeOfWeek(words []string) (time.Duration, bool) {
-	day, ok := parseWeekday(words)
-	if !ok || len(words) != 2 {
-		return 0, false
-	}
-
-	clock, err := time.Parse(clockLayout, words[1])
-	sinceMidnight := time.Duration(clock.Hour())*time.Hour + time.Duration(clock.Minute())*time.Minute
-	return time.Duration(day)*oneDay + sinceMidnight, err == nil
-}
-
-// parseWeekday reads the first word.
-func parseWeekday(words []string) (time.Weekday, bool) {
-	for day := time.Sunday; day <= time.Saturday && len(words) > 0; day++ {
-		if strings.EqualFold(words[0], day.String()) || strings.EqualFold(words[0], day.String()[:3]) {
-			return day, true
-		}
-	}
-	return 0, false
 }
 
 // Occurrences yields the start and end, in UTC, of each occurrence that overlaps [from, to).

@@ -24,6 +24,10 @@ func TestParseSpan(t *testing.T) {
 		{"", "", "1d2h", "24 12:00 BST, 25 13:00 GMT"},
 		{"03:00", "", "1h", "25 03:00 GMT, 25 04:00 GMT"},
 		{"12:00", "", "1h", "24 12:00 BST, 24 13:00 BST"}, // this minute is not past
+		{"11:45", "", "1h", "24 11:45 BST, 24 12:45 BST"}, // it has only just passed
+		{"11:44", "", "1h", "25 11:44 GMT, 25 12:44 GMT"},
+		{"Sat 11:50", "", "1 hour", "24 11:50 BST, 24 12:50 BST"},
+		{"tomorrow 10pm", "tomorrow 11pm", "", "25 22:00 GMT, 25 23:00 GMT"},
 		{"22:00", "06:00", "", "24 22:00 BST, 25 06:00 GMT"},
 		{"09:00", "13:00", "", "25 09:00 GMT, 25 13:00 GMT"},
 		{"", "09:00", "", "24 12:00 BST, 25 09:00 GMT"},
@@ -55,7 +59,10 @@ func TestParseSpan(t *testing.T) {
 
 func TestParsePast(t *testing.T) {
 	now := noonInLondon(t)
-	for text, want := range map[string]string{"11:45": "24 10:45", "23:50": "23 22:50", "2026-10-30 09:00": "30 09:00", "": "1 00:00"} {
+	for text, want := range map[string]string{
+		"11:45": "24 10:45", "23:50": "23 22:50", "2026-10-30 09:00": "30 09:00", "": "1 00:00",
+		"12:01": "24 11:00", "12:15": "24 11:00", "12:16": "23 11:16", "2026-10-24 12:10": "24 11:00", // just ahead means now
+	} {
 		if got, err := ParsePast(text, now); err != nil || got.Format("2 15:04") != want {
 			t.Errorf("%q: %v, %v; want %s UTC", text, got, err, want)
 		}

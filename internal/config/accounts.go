@@ -3,12 +3,14 @@ package config
 import (
 	"cmp"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
 	"golang.org/x/net/publicsuffix"
 
 	"mailquorum/internal/providers"
+	"mailquorum/internal/typed"
 	"mailquorum/probes"
 )
 
@@ -273,8 +275,8 @@ func (c checker) checkLogin(at, username string, address *string) {
 	switch {
 	case *address != "":
 		c.checkMailAddress(at+".address", *address)
-	case probes.ValidAddress(username):
-		*address = username
+	case probes.ValidAddress(typed.Host(username)):
+		*address = typed.Host(username)
 	default:
 		c.errorf(at+".username", "this is not a mail address: correct it, or add the field address")
 	}
@@ -335,6 +337,7 @@ func (c checker) checkServer(at string, a *Account, address *string, mode *TLSMo
 		return
 	}
 
+	c.checkServerName(at, *address)
 	*address = WithPort(*address, port)
 	c.checkAddress(at, *address)
 	checkChoice(c.document, at+"_tls", mode, UsualTLS(*address), Implicit, StartTLS, Plain)
@@ -344,6 +347,21 @@ func (c checker) checkServer(at string, a *Account, address *string, mode *TLSMo
 		c.errorf(at+"_tls", "plain would send the password to %s unencrypted: use implicit or starttls", hostOf(*address))
 	case *mode == Implicit && UsualTLS(*address) == StartTLS:
 		c.warnf(at+"_tls", "this port usually needs starttls, not implicit")
+	}
+}
+
+// checkServerName points out a port, or a word such as none, in the place of a server. Both are valid names of a host.
+func (c checker) checkServerName(at, address string) {
+	report := c.warnf
+	if slices.Contains(c.unquoted, at) {
+		report = c.errorf
+	}
+
+	_, isBool := typed.Bool(address)
+	if _, err := strconv.ParseUint(address, 10, 16); err == nil {
+		report(at, "this looks like a port, but is taken for the name of a host: write both, as in mail.example.com:%s", address)
+	} else if _, isNone := typed.Keyword(address, "none", "null", "disabled"); isNone || isBool {
+		report(at, "this word is taken for the name of a host: leave %s out if the account has no such server", at[strings.LastIndex(at, ".")+1:])
 	}
 }
 

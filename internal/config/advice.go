@@ -21,7 +21,7 @@ type adviser struct {
 }
 
 // wordsForNoGateway are valid names, by which people mean that a domain has no gateway.
-var wordsForNoGateway = []string{"none", "no", "false", "off", "disabled", "direct"}
+var wordsForNoGateway = []string{"no", "false", "off", "disabled", "direct"}
 
 // warnUnwiseSettings warns of what is valid, but probably not meant.
 func (c adviser) warnUnwiseSettings() {

@@ -14,6 +14,7 @@ import (
 	"strings"
 
 	"mailquorum/internal/roster"
+	"mailquorum/internal/typed"
 	"mailquorum/probes"
 )
 
@@ -105,9 +106,10 @@ func (d *document) checkNoRepeats(path string, names []string) {
 	}
 }
 
-// checkChoice checks that *v is one of the choices. An empty or invalid value becomes def.
+// checkChoice checks that *v is one of the choices, in any letter case. An empty or invalid value becomes def.
 func checkChoice[T ~string](d *document, path string, v *T, def T, choices ...T) {
-	if slices.Contains(choices, *v) {
+	if choice, ok := typed.Keyword(string(*v), choices...); ok {
+		*v = choice
 		return
 	}
 

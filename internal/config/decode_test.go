@@ -92,7 +92,7 @@ func bombs(n int) map[string][]byte {
 
 // TestBombs checks that each bomb is rejected with a message of bounded length.
 func TestBombs(t *testing.T) {
-	for name, b := range bombs(maxSize / 4) {
+	for name, b := range bombs(MaxSize / 4) {
 		_, err := Parse(FileName, b)
 		if err == nil {
 			t.Errorf("%s: nothing wrong with it", name)

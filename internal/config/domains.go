@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"mailquorum/internal/roster"
+	"mailquorum/internal/typed"
 	"mailquorum/probes"
 )
 
@@ -32,7 +33,8 @@ type Domain struct {
 	Outside []string `yaml:"outside,omitempty"`
 
 	// Gateway names the company that filters its mail, such as mimecast. Domains behind the same gateway share their
-	// incidents, and so do domains without a gateway at the same provider. Default: the domain has no gateway.
+	// incidents, and so do domains without a gateway at the same provider. Default: none, the domain has no
+	// gateway. You can also write the word none.
 	Gateway string `yaml:"gateway,omitempty"`
 
 	// Bypass is an address at which outside mail reaches the account without passing through the gateway, such as
@@ -60,12 +62,10 @@ type Domain struct {
 
 func (c expander) expandDomain(name string, d *Domain) {
 	at := entry("domains", name)
-	if !validDomain(name) || name != strings.ToLower(name) {
-		c.errorf(at, "%s is not a domain: expected its name in the DNS, in lower case", quote(name))
+	if !validDomain(name) {
+		c.errorf(at, "%s is not a domain: expected its name in the DNS, such as example.com", quote(name))
 	}
-	if d.Gateway != "" {
-		c.checkName(at+".gateway", d.Gateway)
-	}
+	c.checkGateway(at, d)
 	c.checkInterval(at+".interval", d.Interval)
 	c.checkAudience(at, &d.Audience)
 	c.checkOutside(at+".outside", name, d)
@@ -145,6 +145,30 @@ func (c expander) expandDomain(name string, d *Domain) {
 		add(roster.Outbound, "Mail from ", outbound...)
 	}
 	add(roster.Internal, "Mail within ", internal)
+}
+
+// NoGateway as Domain.Gateway means the same as leaving the field out.
+const NoGateway = "none"
+
+// checkGateway checks the name of a domain's gateway, and empties it if it says that there is none.
+func (c expander) checkGateway(domain string, d *Domain) {
+	at := domain + ".gateway"
+	isOn, isBool := typed.Bool(d.Gateway)
+	isUnquoted := slices.Contains(c.unquoted, at)
+
+	switch {
+	case d.Gateway == "":
+	case d.Gateway == NoGateway, isBool && isUnquoted && !isOn:
+		c.unquoted = slices.DeleteFunc(c.unquoted, func(path string) bool { return path == at })
+		if d.Bypass != "" {
+			c.warnf(domain+".bypass", "the domain has no gateway to go past, so this is not used: remove it")
+		}
+		d.Gateway, d.Bypass = "", ""
+	case isUnquoted:
+		c.errorf(at, "expected the name of the company, such as mimecast, or none")
+	default:
+		c.checkName(at, d.Gateway)
+	}
 }
 
 func validDomain(name string) bool { return probes.ValidHost(name) && net.ParseIP(name) == nil }

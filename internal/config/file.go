@@ -154,8 +154,7 @@ type DeadMan struct {
 // History is the coordinators' record of all test messages.
 type History struct {
 	// Keep is how long it keeps each test message. The minimum is 24h, but test messages stay at least 8 days, because
-	// their outcome can still change. Test messages of incidents and SLA summaries stay for ever. Default: 2400h (100
-	// days).
+	// their outcome can still change. Test messages of incidents and SLA summaries stay for ever. Default: 100d.
 	Keep time.Duration `yaml:"keep,omitempty"`
 
 	// Postgres keeps it in PostgreSQL. The secret history is the address, such as
@@ -185,6 +184,8 @@ func (c checker) checkSettings() {
 
 	if f.History.Keep != 0 && f.History.Keep < 24*time.Hour {
 		c.errorf("history.keep", "expected at least 24h")
+	} else if f.History.Keep == 0 && c.has("history.keep") {
+		c.warnf("history.keep", "0 means the default, so test messages are kept for 100 days: write how long to keep them, up to 365d")
 	}
 	if f.DeadMan != nil {
 		c.checkAllowList("dead_man.allow", f.DeadMan.Allow)

@@ -33,7 +33,7 @@ func Parse(path string, text []byte) (*File, error) {
 }
 
 func (c checker) checkFile() {
-	c.f.Location = c.checkZone("zone", c.f.Zone)
+	c.f.Location = c.checkZone()
 	c.checkHTTP()
 	c.checkRegions()
 	c.checkAccounts()

@@ -10,6 +10,7 @@ import (
 	"unicode"
 
 	"mailquorum/internal/secret"
+	"mailquorum/internal/typed"
 )
 
 // Problem is an error or a warning at a position in a file.
@@ -81,7 +82,7 @@ type document struct {
 type position struct{ line, column int }
 
 func newDocument(file string, content []byte) *document {
-	text := strings.ReplaceAll(strings.TrimPrefix(string(content), "\ufeff"), "\r\n", "\n")
+	text := strings.ReplaceAll(string(typed.Text(content)), "\r\n", "\n")
 	return &document{
 		file:      file,
 		lines:     strings.Split(text, "\n"),

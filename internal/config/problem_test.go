@@ -220,7 +220,7 @@ func TestReadFile(t *testing.T) {
 		t.Errorf("with a byte order mark: %q, %v", content, err)
 	}
 
-	writeFile(t, path, strings.Repeat("a", maxSize+1))
+	writeFile(t, path, strings.Repeat("a", MaxSize+1))
 	if _, err := ReadFile(path); err == nil || !strings.Contains(err.Error(), "larger than 1 MiB") {
 		t.Errorf("a large file: %v", err)
 	}

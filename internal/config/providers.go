@@ -6,11 +6,11 @@ import (
 	"slices"
 	"strings"
 	"time"
-	_ "time/tzdata" // a zone that passes on one host must pass on all, also in the image
 
 	"mailquorum/internal/api"
 	"mailquorum/internal/duration"
 	"mailquorum/internal/providers"
+	"mailquorum/internal/typed"
 )
 
 // Provider is a gateway or a mailbox provider.
@@ -194,15 +194,16 @@ func (c checker) checkWindow(at string, w *Window) {
 		return
 	}
 
-	start, ok := api.ParseDate(w.From, c.f.Location)
-	if !ok {
-		c.errorf(at+".from", `%s: expected a time such as "2027-03-06 22:00", 2027-03-06T22:00:00+01:00 or "Sat 22:00"`,
-			quote(w.From))
+	start, err := api.ParseDate(w.From, c.f.Location)
+	if err != nil {
+		c.errorf(at+".from", `%s: %v. A weekly window begins as "Sat 22:00"`, quote(w.From), err)
 		return
 	}
 
 	_, end, err := api.ParseSpan("", w.Until, "", start.In(c.f.Location))
-	if err != nil || api.IsWeekly(w.Until) { // a day of the week would look as if the window were weekly
+	if err != nil {
+		c.errorf(at+".until", "%s", strings.TrimPrefix(err.Error(), api.ErrInvalid.Error()+": "))
+	} else if api.IsWeekly(w.Until) { // it would look as if the window were weekly
 		c.errorf(at+".until", `%s: expected a time such as "2027-03-07 02:00" or 02:00`, quote(w.Until))
 	} else if length := end.Sub(start); length <= 0 || length > maxWindow {
 		c.errorf(at+".until", "expected an end after the start, and at most 7 days between them")
@@ -245,9 +246,7 @@ func (c checker) checkSLA(at string, s *SLA) {
 		c.require(credit+".due", due.Due != "")
 	}
 	for path, v := range percentages {
-		if !(v >= 0 && v <= 100) {
-			c.errorf(path, "expected a percentage from 0 to 100")
-		} else if v > 0 && v < 50 {
+		if v > 0 && v < 50 {
 			c.warnf(path, "the SLA's %g means an uptime of %[1]g %%, which mail reaches even if it is down for half "+
 				"of the month: write the uptime in percent, such as 99.9", v)
 		}
@@ -273,12 +272,23 @@ func (c checker) checkSLA(at string, s *SLA) {
 	}
 }
 
-// checkZone loads a time zone. It returns UTC for "", and after an error.
-func (c checker) checkZone(path, name string) *time.Location {
-	zone, err := time.LoadLocation(name)
-	if err != nil || name == "Local" {
-		c.errorf(path, "unknown time zone %s: expected a name such as Europe/London", quote(name))
+// checkZone loads the monitor's time zone, and gives its name the usual spelling. It returns UTC after an error.
+func (c checker) checkZone() *time.Location {
+	zone, err := typed.Zone(c.f.Zone)
+	if err != nil {
+		c.errorf("zone", "%s: %v", quote(c.f.Zone), err)
 		return time.UTC
+	}
+
+	switch name := zone.String(); {
+	case slices.Contains([]string{"EST", "MST"}, name):
+		c.warnf("zone", "%s has no summer time: if your clocks change, write a name such as America/New_York or America/Denver", name)
+	case strings.HasPrefix(name, "Etc/GMT+"), strings.HasPrefix(name, "Etc/GMT-"):
+		c.warnf("zone", "%s is UTC%s, and has no summer time: write a name such as Europe/London if you mean something else",
+			name, time.Time{}.In(zone).Format("-07"))
+	}
+	if c.f.Zone != "" {
+		c.f.Zone = zone.String()
 	}
 	return zone
 }

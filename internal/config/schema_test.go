@@ -21,7 +21,7 @@ func schemaOfValue(t reflect.Type) *jsonschema.Schema {
 	oneOf := func(words ...any) *jsonschema.Schema { return &jsonschema.Schema{Type: "string", Enum: words} }
 	switch t {
 	case reflect.TypeFor[time.Duration]():
-		return &jsonschema.Schema{Type: "string", Pattern: `^([0-9]+(\.[0-9]+)?(ns|us|µs|ms|s|m|h))+$`}
+		return &jsonschema.Schema{Type: "string", Pattern: `^(0|[0-9][0-9.,]* ?[A-Za-zµ].*)$`}
 	case reflect.TypeFor[TLSMode]():
 		return oneOf(Implicit, StartTLS, Plain)
 	case reflect.TypeFor[OAuthMethod]():

@@ -18,6 +18,7 @@ import (
 	"unicode"
 
 	"mailquorum/internal/secret"
+	"mailquorum/internal/typed"
 	"mailquorum/probes/oauth"
 )
 
@@ -190,12 +191,16 @@ func (l loader) readSecret(at string, need Need) secret.Secret {
 	return secret.Secret{}
 }
 
-// CleanSecret trims one final newline, and rejects what cannot be a secret. Its error never shows it.
+// CleanSecret trims the final line end, and any empty lines after a secret of one line. It rejects what cannot be a
+// secret. Its error never shows it.
 func CleanSecret(s secret.Secret, multiline bool) (secret.Secret, error) {
-	value := strings.TrimSuffix(strings.TrimSuffix(s.RevealValue(), "\n"), "\r")
-	switch {
-	case strings.HasPrefix(value, "\xff\xfe"), strings.HasPrefix(value, "\xfe\xff"):
-		return secret.Secret{}, errors.New("it is written in UTF-16, as PowerShell does: save the file as UTF-8")
+	value := string(typed.Text([]byte(s.RevealValue())))
+	trimmed := strings.TrimRight(value, "\r\n")
+	if multiline {
+		trimmed = strings.TrimSuffix(strings.TrimSuffix(value, "\n"), "\r")
+	}
+
+	switch value = trimmed; {
 	case value == "":
 		return secret.Secret{}, errors.New("it is empty: write the secret into it")
 	case strings.Contains(value, "\x00"), !multiline && strings.ContainsAny(value, "\r\n"):

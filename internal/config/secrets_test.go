@@ -26,7 +26,8 @@ func TestCleanSecret(t *testing.T) {
 		{"marker\n", "marker", ""},
 		{"marker\r\n", "marker", ""},
 		{" marker \n", " marker ", ""},
-		{"\xff\xfem\x00a\x00\r\x00\n\x00", "", "UTF-16"},
+		{"\xff\xfem\x00a\x00\r\x00\n\x00", "ma", ""},
+		{"\ufeffmarker\r\n\r\n", "marker", ""},
 		{"\n", "", "empty"},
 		{"marker\nmarker\n", "", "more than one line"},
 	} {

@@ -35,7 +35,7 @@ func TestACostlySlipIsNotTakenInSilence(t *testing.T) {
 		provider("sla: {promise: 99.9, credits: [{below: 0.99, due: x}]}"): 1,
 		provider("sla: {promise: 99.9, credits: [{below: 95, due: x}]}"):   0,
 
-		domain("gateway: none"):        1,
+		domain("gateway: none"):        0,
 		domain("gateway: 'no'"):        1,
 		domain("gateway: nospamproxy"): 0,
 	} {

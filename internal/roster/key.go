@@ -9,6 +9,8 @@ import (
 	"encoding/base64"
 	"fmt"
 	"strings"
+
+	"mailquorum/internal/typed"
 )
 
 const (
@@ -53,8 +55,7 @@ func GenerateKey() PrivateKey {
 // ParsePrivateKey reads the content of a key file: one line "mqkey:<base64>".
 // The error never holds any of the input.
 func ParsePrivateKey(b []byte) (PrivateKey, error) {
-	b = bytes.TrimPrefix(b, []byte("\xef\xbb\xbf")) // some editors write a byte order mark
-	rest, ok := strings.CutPrefix(string(bytes.TrimSpace(b)), privatePrefix)
+	rest, ok := strings.CutPrefix(string(bytes.TrimSpace(typed.Text(b))), privatePrefix)
 	seed, err := base64.RawURLEncoding.DecodeString(rest)
 	if !ok || err != nil || len(seed) != ed25519.SeedSize {
 		return PrivateKey{}, fmt.Errorf("not a private key: expected one line that begins with %s", privatePrefix)

@@ -29,12 +29,15 @@ type Time struct {
 var timeOfDay = regexp.MustCompile(
 	`(?i)^(|.*?[\s,]|.*\dT)(\d\d?)(?::(\d\d)(?::(\d\d(?:\.\d+)?))?(?:\s*([ap])\.?m\b\.?)?|\s*([ap])\.?m\b\.?)\s*\(?([^\s()]*)\)?$`)
 
+// remark matches what the commands print after a time that is near.
+var remark = regexp.MustCompile(` \((yesterday|today|tomorrow)\)$`)
+
 var errTime = errors.New(`expected a time such as 12:15, "2026-11-20 12:15" or 2026-11-20T12:15:00+01:00`)
 
 // ReadTime reads a time such as 22:00, 10pm, "Sat 22:00", "tomorrow 22:00", "31.12.2026 22:00", "2 Jan, 22:00 UTC", or
 // one of RFC 3339.
 func ReadTime(s string) (t Time, err error) {
-	s = strings.Join(strings.Fields(s), " ")
+	s = remark.ReplaceAllString(strings.Join(strings.Fields(s), " "), "")
 	m := timeOfDay.FindStringSubmatch(s)
 	if m == nil {
 		if err := t.readDay(s); err == nil && s != "" {
