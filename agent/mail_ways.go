@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"mailquorum/internal/decision/verdict"
+	"mailquorum/internal/decision/vote"
 	"mailquorum/internal/instant"
 	"mailquorum/internal/roster"
 	"mailquorum/probes"
@@ -22,6 +23,8 @@ type way struct {
 
 	isSafe  bool // no mail fails, or this account's has arrived since the newest trouble has settled
 	isStuck bool // most regions see that its mail is accepted, and does not arrive
+
+	isSuspect bool // its test messages do not arrive from outside, and nothing clears its own provider
 }
 
 // tested is a service for which an account sends test messages.
@@ -51,6 +54,14 @@ func isStuckInTransit(v *verdict.Verdict) bool {
 	return b != nil && b.Cause.Stage >= probes.StageTransit && v.Latest.Stuck.After(v.Latest.Delivered)
 }
 
+// maySenderHold reports whether the inbound mail of a service is stuck, and may be so at the only provider that sends it.
+func maySenderHold(s tested) bool {
+	outside := s.Path.OfKind(roster.Outside) & s.Path.Crossed()
+	isMissing := func(b *verdict.Ballot) bool { return b.IsFailing() && b.Vote.Reason == vote.OutsideFails }
+	return len(s.Path.List(outside)) == 1 && (isStuckInTransit(s.verdict) && s.verdict.Suspects&outside != 0 ||
+		s.verdict.IsMajority(isMissing))
+}
+
 // judgeWay judges an account by those of its services whose mail travels most like that to the address.
 func judgeWay(services []tested, to string, settled time.Time) way {
 	_, domain, _ := strings.Cut(to, "@")
@@ -75,19 +86,20 @@ func judgeWay(services []tested, to string, settled time.Time) way {
 		// An outside account's test messages fail with the watched domain, and its other mail does not.
 		isTelling := !isInbound(s.Service) || endsThere(s)
 		w.isStuck = w.isStuck && isTelling && isStuckInTransit(s.verdict)
+		w.isSuspect = w.isSuspect || !isTelling && maySenderHold(s)
 		w.isSafe = w.isSafe || !isLosingMail(s.verdict) && s.verdict.Latest.WorksSince(settled)
 	}
 	return w
 }
 
-// judgeWays returns the way of each sender's mail to an address. Before the first verdict, all are safe.
-func (a *Agent) judgeWays(to string) map[string]way {
+// judgeWays returns for the senders of some routes the way of their mail to an address. Before the first verdict, all are safe.
+func (a *Agent) judgeWays(routes []*route, to string) map[string]way {
 	a.state.mu.Lock()
 	defer a.state.mu.Unlock()
 
 	ways := map[string]way{}
 	if a.state.result == nil {
-		for _, r := range a.routes {
+		for _, r := range routes {
 			ways[r.Submit.From] = way{isSafe: true}
 		}
 		return ways
@@ -95,7 +107,7 @@ func (a *Agent) judgeWays(to string) map[string]way {
 
 	verdicts := a.state.result.Verdicts
 	services := map[string][]tested{}
-	for _, r := range a.routes {
+	for _, r := range routes {
 		if r.Account != "" {
 			services[r.Submit.From] = append(services[r.Submit.From], tested{r.service(), verdicts[r.id.Service]})
 		}

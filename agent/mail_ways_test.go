@@ -37,19 +37,19 @@ func TestHowFarAMailCanRelyOnAnAccount(t *testing.T) {
 		to    string
 		want  way
 	}{
-		"nothing fails":                   {services{out: worked(1)}, worked(1), "ops@b.test", way{"gateway", true, false}},
-		"a little mail is late":           {services{out: share(time.Time{})}, worked(1), "ops@b.test", way{"gateway", true, false}},
-		"untested since other mail stops": {services{out: worked(9)}, held, "ops@b.test", way{"gateway", false, false}},
-		"tested as that began":            {services{out: worked(11)}, held, "ops@b.test", way{"gateway", false, false}},
-		"tested long after that":          {services{out: worked(16)}, held, "ops@b.test", way{"gateway", true, false}},
-		"much of its mail is lost":        {services{out: share(at(12))}, worked(1), "ops@b.test", way{"gateway", false, false}},
-		"only its internal mail arrives":  {services{out: held, internal: worked(30)}, held, "ops@b.test", way{"gateway", false, true}},
-		"and the address is internal":     {services{out: held, internal: worked(30)}, held, "ops@A.test", way{"gateway", true, false}},
-		"its only mail is stuck":          {services{internal: held}, held, "ops@b.test", way{"gateway", false, true}},
-		"its mail begins to arrive":       {services{out: blocked(probes.StageTransit, 21)}, held, "ops@b.test", way{"gateway", false, false}},
-		"its server has refused mail":     {services{out: blocked(probes.StageEnvelope, 9)}, held, "ops@b.test", way{"gateway", false, false}},
-		"an outside account":              {services{in: held}, held, "ops@b.test", way{"", false, false}},
-		"and the address is inside":       {services{in: held}, held, "ops@a.test", way{"", false, true}},
+		"nothing fails":                   {services{out: worked(1)}, worked(1), "ops@b.test", way{"gateway", true, false, false}},
+		"a little mail is late":           {services{out: share(time.Time{})}, worked(1), "ops@b.test", way{"gateway", true, false, false}},
+		"untested since other mail stops": {services{out: worked(9)}, held, "ops@b.test", way{"gateway", false, false, false}},
+		"tested as that began":            {services{out: worked(11)}, held, "ops@b.test", way{"gateway", false, false, false}},
+		"tested long after that":          {services{out: worked(16)}, held, "ops@b.test", way{"gateway", true, false, false}},
+		"much of its mail is lost":        {services{out: share(at(12))}, worked(1), "ops@b.test", way{"gateway", false, false, false}},
+		"only its internal mail arrives":  {services{out: held, internal: worked(30)}, held, "ops@b.test", way{"gateway", false, true, false}},
+		"and the address is internal":     {services{out: held, internal: worked(30)}, held, "ops@A.test", way{"gateway", true, false, false}},
+		"its only mail is stuck":          {services{internal: held}, held, "ops@b.test", way{"gateway", false, true, false}},
+		"its mail begins to arrive":       {services{out: blocked(probes.StageTransit, 21)}, held, "ops@b.test", way{"gateway", false, false, false}},
+		"its server has refused mail":     {services{out: blocked(probes.StageEnvelope, 9)}, held, "ops@b.test", way{"gateway", false, false, false}},
+		"an outside account":              {services{in: held}, held, "ops@b.test", way{"", false, false, false}},
+		"and the address is inside":       {services{in: held}, held, "ops@a.test", way{"", false, true, false}},
 	} {
 		var own []tested
 		all := []*verdict.Verdict{c.other}
@@ -66,16 +66,17 @@ func TestHowFarAMailCanRelyOnAnAccount(t *testing.T) {
 func TestASecondCopyTakesAnotherSide(t *testing.T) {
 	ways := map[string]way{
 		"safe": {side: "gateway", isSafe: true}, "unsure": {side: "gateway"}, "stuck": {side: "gateway", isStuck: true},
-		"relay": {},
+		"relay": {}, "suspect": {isSuspect: true},
 	}
 	for want, senders := range map[string][]string{
-		"[] []":                      nil,
-		"[safe relay] []":            {"safe", "relay"},
-		"[unsure safe] [relay]":      {"unsure", "relay", "safe"},
-		"[relay] [stuck]":            {"stuck", "relay"},
-		"a ticket: [relay stuck] []": {"stuck", "relay"},
-		"a ticket: [unsure] [relay]": {"unsure", "relay"},
-		"[unsure stuck] []":          {"stuck", "unsure"},
+		"[] []":                       nil,
+		"[safe relay] []":             {"safe", "relay"},
+		"[unsure safe] [relay]":       {"unsure", "relay", "safe"},
+		"[relay] [stuck]":             {"stuck", "relay"},
+		"a ticket: [relay stuck] []":  {"stuck", "relay"},
+		"a ticket: [unsure] [relay]":  {"unsure", "relay"},
+		"a ticket: [suspect] [stuck]": {"stuck", "suspect"},
+		"[unsure stuck] []":           {"stuck", "unsure"},
 	} {
 		var routes []Route
 		for _, from := range senders {

@@ -81,6 +81,7 @@ It prints each answer, and exits 1 if a destination did not accept the alert.`,
 
 			t := alertTest{
 				out:          cmd.OutOrStdout(),
+				file:         n.File,
 				destinations: all,
 				event:        testEvent(h, n),
 				duration:     cmp.Or(duration, 10*time.Second),
@@ -130,14 +131,16 @@ func testEvent(h setup.LocalHost, n *config.Node) notify.Event {
 // mailSubmitter returns a function that sends mail through the accounts whose secrets are at hand.
 func mailSubmitter(cmd *cobra.Command, h setup.LocalHost, n *config.Node) mail.SubmitFunc {
 	prober := newProber(cmd, &h.Host)
-	isAtHand := func(r config.NodeRoute) bool { return n.FindMissingAccount(r) == "" }
 
-	return func(ctx context.Context, to string, compose func(from string) []byte) error {
-		routes, _, err := prober.Build(n, isAtHand)
+	return func(ctx context.Context, l mail.Letter) error {
+		allowed := n.File.ListMailRoutes(l.Audience.Has)
+		routes, _, err := prober.Build(n, func(r config.NodeRoute) bool {
+			return n.FindMissingAccount(r) == "" && (l.Audience == nil || allowed[r.Name])
+		})
 		if err != nil {
 			return err
 		}
-		return agent.SendMail(ctx, routes, to, compose)
+		return agent.SendMail(ctx, routes, l.To, l.Compose)
 	}
 }
 
@@ -172,6 +175,7 @@ func selectDestinations(n *config.Node, names []string, submit mail.SubmitFunc) 
 // alertTest is one run of `alert test`.
 type alertTest struct {
 	out          io.Writer
+	file         *config.File
 	destinations []notify.Destination
 	event        notify.Event
 	duration     time.Duration
@@ -197,6 +201,15 @@ func (t *alertTest) run(ctx context.Context) bool {
 	return len(resolved) == len(t.destinations)
 }
 
+// eventFor returns the event, which names no domain, for a destination. Only the operator's get the link to the status page.
+func (t *alertTest) eventFor(destination string) notify.Event {
+	e := t.event
+	if !t.file.IsOperators(destination) {
+		e.Audience, e.Links = notify.NewAudience(t.file.ListServicesOf(destination)), nil
+	}
+	return e
+}
+
 // send sends the event to all destinations at once, prints their answers, and returns those that accepted.
 func (t *alertTest) send(ctx context.Context, to []notify.Destination) (accepted []notify.Destination) {
 	lines := make([]string, len(to))
@@ -208,7 +221,7 @@ func (t *alertTest) send(ctx context.Context, to []notify.Destination) (accepted
 			defer cancel()
 
 			began := time.Now()
-			errs[i] = d.Send(ctx, t.event)
+			errs[i] = d.Send(ctx, t.eventFor(d.Name()))
 			lines[i] = formatAttempt(errs[i], time.Since(began))
 		})
 	}

@@ -158,6 +158,6 @@ func (s *sweeper) resolveUnconfirmed(ctx context.Context, now time.Time) {
 func (s *sweeper) abandonedEvent(now time.Time, alert api.AlertID) notify.Event {
 	level := alert.Subject.Kind().Level()
 	e := notify.NewEvent(now, alert, string(level), s.cfg.sourceOf(alert.Subject), wording.Abandoned())
-	e.Action = store.Resolve
+	e.Action, e.IsGeneral = store.Resolve, true
 	return e
 }

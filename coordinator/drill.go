@@ -7,7 +7,6 @@ import (
 	"slices"
 	"time"
 
-	"mailquorum/coordinator/incident"
 	"mailquorum/coordinator/notify"
 	"mailquorum/coordinator/records/store"
 	"mailquorum/internal/api"
@@ -60,22 +59,21 @@ func (nf *notifier) advanceDrills(now time.Time) (next time.Time) {
 	return next
 }
 
+func (nf *notifier) drillAlert(r api.Remark, coordinator string) api.AlertID {
+	subject := api.NewSubject(api.SubjectTest, r.ID+"."+coordinator)
+	return api.AlertID{Cluster: nf.Node.Roster.Cluster, Subject: subject, Epoch: 1}
+}
+
 // drillEvent builds a coordinator's alert, or its resolve once the drill is over. All that a pager may route by is as
 // in an outage.
 func (nf *notifier) drillEvent(now time.Time, r api.Remark, coordinator string) notify.Event {
 	first, _ := nf.Node.Roster.Service(cmp.Or(r.Services...))
-	var mail wording.MailFlows
-	for _, service := range r.Services {
-		mail = append(mail, incident.FlowOf(nf.Node.Roster, service))
-	}
-	text, ending := wording.TestAlert(mail, coordinator, r.Author, r.Until.In(nf.Zone))
+	text, ending := wording.TestAlert(nf.flowsOf(r.Services), coordinator, r.Author, r.Until.In(nf.Zone))
 	if !now.Before(r.Until) {
 		text = ending
 	}
 
-	subject := api.NewSubject(api.SubjectTest, r.ID+"."+coordinator)
-	alert := api.AlertID{Cluster: nf.Node.Roster.Cluster, Subject: subject, Epoch: 1}
-	e := notify.NewEvent(now, alert, string(api.LevelOutage), first.Provider, text)
+	e := notify.NewEvent(now, nf.drillAlert(r, coordinator), string(api.LevelOutage), first.Provider, text)
 	e.Services = r.Services
 	if all := nf.Node.Roster.ServicesOf(e.Source); len(all) == 1 {
 		e.Component = all[0]

@@ -100,6 +100,8 @@ func (nf *notifier) ticketEvent(c health.Change) notify.Event {
 	e.Action = c.Action
 	e.Services = c.Services
 	e.Details = map[string]any{"decided_by": nf.Node.Name, "runbook": nf.runbookHint(e.Class)}
+	e.IsGeneral = kind == health.Declared
+	e.IsForOperator = c.Action == store.Trigger && (c.Services == nil || kind == health.MissedOutage)
 
 	if e.Services == nil {
 		for _, s := range nf.Node.Roster.Services {

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"mailquorum/agent"
 	"mailquorum/coordinator/notify"
 	"mailquorum/coordinator/notify/alertmanager"
 	"mailquorum/coordinator/notify/chat"
@@ -27,8 +28,9 @@ import (
 // share their rate limits. submit sends mail, and is nil without an agent.
 func (w Network) Destinations(n *config.Node, coordinators int, submit mail.SubmitFunc) ([]notify.Destination, error) {
 	var all []notify.Destination
+	ownNames := chat.FindNames(ownText(n.File))
 	for _, d := range n.Destinations {
-		to, err := w.newDestination(d, n, coordinators, submit)
+		to, err := w.newDestination(d, n, coordinators, submit, ownNames)
 		if err != nil {
 			return nil, fmt.Errorf("destination %s: %w", d.Name, err)
 		}
@@ -38,7 +40,7 @@ func (w Network) Destinations(n *config.Node, coordinators int, submit mail.Subm
 }
 
 func (w Network) newDestination(
-	d config.NodeDestination, n *config.Node, coordinators int, submit mail.SubmitFunc,
+	d config.NodeDestination, n *config.Node, coordinators int, submit mail.SubmitFunc, ownNames chat.Names,
 ) (notify.Destination, error) {
 	to := w.PostConfig(d.Secret, d.Allow)
 	to.Token = d.Token
@@ -49,7 +51,7 @@ func (w Network) newDestination(
 			Name:        d.Name,
 			Format:      format,
 			Post:        to,
-			OwnText:     ownText(n.File),
+			OwnNames:    ownNames,
 			FallsAsleep: d.Type == config.Teams, // Microsoft may switch off a workflow after 90 days without a run
 		})
 	}
@@ -81,6 +83,20 @@ func (w Network) newDestination(
 	// The check of the file refuses all other types. This stops a new one that was added only there from losing its
 	// alerts.
 	return nil, fmt.Errorf("unknown type %q", d.Type)
+}
+
+// submitThrough returns a function that submits mail with an agent's accounts. It is nil without an agent.
+func submitThrough(a *agent.Agent, f *config.File) mail.SubmitFunc {
+	if a == nil {
+		return nil
+	}
+	return func(ctx context.Context, l mail.Letter) error {
+		m := agent.Mail{To: l.To, Compose: l.Compose, IsAlert: l.IsAlert, EndsAlert: l.EndsAlert, MayHaveArrived: l.MayHaveArrived}
+		if l.Audience != nil {
+			m.Routes = f.ListMailRoutes(l.Audience.Has)
+		}
+		return a.SendMail(ctx, m)
+	}
 }
 
 // chatFormats has a row for each of config.ChatRoomTypes. That row is all that makes a destination a chat room.
@@ -138,21 +154,33 @@ func reminderIntervals(f *config.File, r *roster.Roster) map[string]time.Duratio
 // notificationRoutes returns a route for each destination. One that gets nothing is listed too, so that it
 // can still resolve its open alerts.
 func notificationRoutes(n *config.Node, r *roster.Roster, destinations []notify.Destination) (routes []notify.Route) {
-	alerts := alertsByService(n.File, r)
-	for i, d := range n.Destinations {
-		route := notify.Route{To: destinations[i], Only: &notify.Selection{AlertsAreTickets: n.File.AlertsAreTickets()}}
-		for _, s := range r.Services {
-			if slices.Contains(alerts[s.Name].Page, d.Name) {
-				route.Only.Alerts = append(route.Only.Alerts, s.Name)
-			}
-			if slices.Contains(alerts[s.Name].Ticket, d.Name) {
-				route.Only.Tickets = append(route.Only.Tickets, s.Name)
-			}
-		}
+	selections := map[string]*notify.Selection{}
+	byName := map[string]notify.Destination{}
+	for _, d := range destinations {
+		selections[d.Name()] = &notify.Selection{AlertsAreTickets: n.File.AlertsAreTickets()}
+		byName[d.Name()] = d
+	}
 
-		isFallback := func(other notify.Destination) bool { return other.Name() == d.Fallback }
-		if j := slices.IndexFunc(destinations, isFallback); j >= 0 {
-			route.StandIn = destinations[j]
+	alerts := alertsByService(n.File, r)
+	for _, s := range r.Services {
+		for _, name := range alerts[s.Name].Page {
+			selections[name].Alerts = append(selections[name].Alerts, s.Name)
+		}
+		for _, name := range alerts[s.Name].Ticket {
+			selections[name].Tickets = append(selections[name].Tickets, s.Name)
+		}
+	}
+
+	// If the operator takes no tickets, the others must at least learn that the monitor has trouble.
+	takesTickets := func(name string) bool { return len(selections[name].Tickets) > 0 }
+	hasOperator := len(n.File.Alerts.Ticket) > 0 || slices.ContainsFunc(n.File.Alerts.Page, takesTickets)
+	for _, d := range n.Destinations {
+		only := selections[d.Name]
+		only.Monitor = slices.Contains(n.File.Alerts.Ticket, d.Name) || !hasOperator && takesTickets(d.Name)
+
+		route := notify.Route{To: byName[d.Name], StandIn: byName[d.Fallback], Only: only}
+		if !n.File.IsOperators(d.Name) {
+			route.Audience = notify.NewAudience(slices.Concat(only.Alerts, only.Tickets))
 		}
 		routes = append(routes, route)
 	}

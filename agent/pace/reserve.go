@@ -44,6 +44,7 @@ type reserve struct {
 	size  int
 	burst int // the most that it pays for within burstWindow
 	spent []spending
+	mail  []time.Time // when it has paid for a mail to people, oldest first
 }
 
 type spending struct {
@@ -62,6 +63,11 @@ func (r *reserve) allows(now time.Time, spared float64, asker int) bool {
 			if asker >= 0 && s.asker == asker {
 				asked++
 			}
+		}
+	}
+	for _, at := range r.mail {
+		if now.Sub(at) <= roster.Day {
+			all++
 		}
 	}
 

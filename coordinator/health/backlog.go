@@ -10,9 +10,9 @@ import (
 	"mailquorum/internal/wording"
 )
 
-// stragglerWait is how long a backlog's ticket stays open for the last few messages, once so many have arrived that the
+// StragglerWait is how long a backlog's ticket stays open for the last few messages, once so many have arrived that the
 // backlog is over. Its resolve can then usually say that all have.
-const stragglerWait = 3 * time.Minute
+const StragglerWait = 3 * time.Minute
 
 // findBacklogs finds the incidents that have sent an alert, and have closed before their backlog was over. Each gets
 // only one ticket.
@@ -50,7 +50,7 @@ func (v View) mayHaveBacklog(now time.Time, t Ticket) bool {
 	case in.Closed.IsZero(), in.Mail.Sent == 0, !b.IsOver(), !in.Final && !t.HasTrigger:
 		return true
 	}
-	return b.Missing() > 0 && now.Sub(b.LastArrival) < stragglerWait
+	return b.Missing() > 0 && now.Sub(b.LastArrival) < StragglerWait
 }
 
 // findIncident returns the zero Incident for an unknown ID.

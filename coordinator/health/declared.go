@@ -45,6 +45,9 @@ func describeEnding(s api.Subject) wording.Notification {
 	if s.Kind() == Declared {
 		return wording.MonitorTicketOver(Declared, providers.Title(declaringProvider(s)))
 	}
+	if s == api.NewSubject(Refusal, manyDestinations) {
+		return wording.MonitorTicketOver(Refusal, "many destinations")
+	}
 	if s == api.NewSubject(NoDisk, postgresName) {
 		return wording.PostgresBack()
 	}

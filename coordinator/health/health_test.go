@@ -129,6 +129,23 @@ func TestFailuresOfOneCoordinatorAreNoRefusal(t *testing.T) {
 	s.run(time.Hour, "resolve page-waits/pager/20270306001")
 }
 
+func TestManyFailingDestinationsShareATicket(t *testing.T) {
+	s := newStage(t)
+	alert := api.AlertID{Cluster: "c", Subject: "delivery/acme", Epoch: 1}
+	for i := range maxRefusalTickets + 1 {
+		for _, by := range []string{"b", "c"} {
+			s.addReceipt(by, store.Trigger, alert, store.Failed)
+			s.Receipts[len(s.Receipts)-1].Destination = "room-" + string(rune('a'+i))
+		}
+	}
+	s.run(10*time.Minute, "trigger page-waits/many/destinations/20270306001")
+
+	for i := range s.Receipts {
+		s.Receipts[i].State = store.Sent
+	}
+	s.run(10*time.Minute, "resolve page-waits/many/destinations/20270306001")
+}
+
 func TestAMissedOutageIsATicketForADay(t *testing.T) {
 	s := newStage(t)
 	for epoch, state := range []store.ReceiptState{store.Failed, store.Sent} {

@@ -160,17 +160,20 @@ func (p *Pipeline) findHeldBack(now time.Time, jobs []*job) map[AlertAt]hold {
 
 // newBlindAlert returns an alert as a route gets it. j is its waiting trigger, or nil.
 func (p *Pipeline) newBlindAlert(r Route, id api.AlertID, causes []Cause, j *job) blindAlert {
-	receipts := p.cfg.Store.ListReceipts(id)
+	receipts := p.cfg.Store.ListReceiptsAt(id, r.To.Name())
 	a := blindAlert{id: id, accepted: firstAccepted(receipts, r.To)}
-	a.isTried = slices.ContainsFunc(receipts, func(x store.Receipt) bool { return x.Destination == r.To.Name() })
+	a.isTried = len(receipts) > 0
 	if a.isTried && r.StandIn != nil {
-		a.accepted = cmp.Or(a.accepted, firstAccepted(receipts, r.StandIn))
+		a.accepted = cmp.Or(a.accepted, firstAccepted(p.cfg.Store.ListReceiptsAt(id, r.StandIn.Name()), r.StandIn))
 	}
 	if j != nil {
 		a.queued = instant.Max(j.Created, p.settled)
 	}
 
 	for _, c := range causes {
+		if !r.Audience.Has(c.Service) {
+			continue
+		}
 		isSent := !a.accepted.IsZero() || j != nil && j.event.isAbout(c.Service)
 		if isSent && r.isMatch(Event{Class: string(api.LevelBlind), Services: []string{c.Service}}) {
 			a.causes = append(a.causes, c)

@@ -115,8 +115,8 @@ func TestHowEachChannelShowsAMessage(t *testing.T) {
 	server := httptest.NewServer(record)
 	defer server.Close()
 
-	submit := func(_ context.Context, _ string, compose func(from string) []byte) error {
-		m, err := netmail.ReadMessage(bytes.NewReader(compose("monitor@example.org")))
+	submit := func(_ context.Context, l mail.Letter) error {
+		m, err := netmail.ReadMessage(bytes.NewReader(l.Compose("monitor@example.org")))
 		if err != nil {
 			return err
 		}
@@ -134,9 +134,9 @@ func TestHowEachChannelShowsAMessage(t *testing.T) {
 	to := post.Config{URL: secret.New(server.URL), Allow: []netip.Prefix{netip.MustParsePrefix("127.0.0.0/8")}}
 	for _, d := range []notify.Destination{
 		must(pagerduty.New(pagerduty.Config{RoutingKey: secret.New("key"), Transport: testnet.Transport{Handler: record}})),
-		must(chat.New(chat.Config{Name: "slack", Format: chat.Slack, Post: to, OwnText: "example.com"})),
-		must(chat.New(chat.Config{Name: "teams", Format: chat.Teams, Post: to, OwnText: "example.com"})),
-		must(chat.New(chat.Config{Name: "google-chat", Format: chat.GoogleChat, Post: to, OwnText: "example.com"})),
+		must(chat.New(chat.Config{Name: "slack", Format: chat.Slack, Post: to, OwnNames: chat.FindNames("example.com")})),
+		must(chat.New(chat.Config{Name: "teams", Format: chat.Teams, Post: to, OwnNames: chat.FindNames("example.com")})),
+		must(chat.New(chat.Config{Name: "google-chat", Format: chat.GoogleChat, Post: to, OwnNames: chat.FindNames("example.com")})),
 		must(webhook.New(webhook.Config{Post: to})),
 		must(mail.New(mail.Config{Name: "mail", To: "ops@example.org", Submit: submit})),
 	} {

@@ -74,9 +74,9 @@ func (p *Pipeline) ListReceiptsForTickets() []store.Receipt {
 func (p *Pipeline) OrphanedAlerts() []AlertAt {
 	return p.ledger.listUnresolved(func(r store.Receipt) bool {
 		switch {
-		case r.Alert.Subject.Kind() == api.SubjectKeepAlive, hasDestination(p.destinations, r.Destination):
+		case r.Alert.Subject.Kind() == api.SubjectKeepAlive, p.byName[r.Destination] != nil:
 			return false
-		case !hasDestination(p.reachable, r.Destination):
+		case !p.ledger.isReachable[r.Destination]:
 			return true
 		}
 		return slices.ContainsFunc(p.cfg.Store.ListReceipts(r.Alert), func(other store.Receipt) bool {

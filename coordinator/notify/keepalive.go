@@ -18,16 +18,17 @@ import (
 func (p *Pipeline) KeepAlive(now time.Time) {
 	due := time.Date(now.Year(), now.Month()+1, 1, 12, 0, 0, 0, now.Location())
 	cluster := p.cfg.Roster.Cluster
+	waiting := p.cfg.Store.ListJobs(false)
 	for _, d := range p.destinations {
 		subject := api.NewSubject(api.SubjectKeepAlive, d.Name())
 		isWaiting := func(j store.Job) bool { return j.Alert.Subject == subject }
-		if !isDormant(d) || slices.ContainsFunc(p.cfg.Store.ListJobs(false), isWaiting) {
+		if !isDormant(d) || slices.ContainsFunc(waiting, isWaiting) {
 			continue
 		}
 
 		alert := api.AlertID{Cluster: cluster, Subject: subject, Epoch: uint64(due.Year()*100 + int(due.Month()))}
 		e := NewEvent(due, alert, KeepAlive, cluster, wording.KeepAlive(cluster))
-		e.Only = d.Name()
+		e.Only, e.IsGeneral = d.Name(), true
 
 		j := TriggerJob(now, e)
 		j.Delay = due.Sub(now)

@@ -28,7 +28,13 @@
 // An update goes to the routes that match it or a revision sent before. Chat rooms, webhooks
 // and commands see the current severity. PagerDuty and Alertmanager follow [Event.Peak]: a
 // raise replaces their alert with a new one, which wakes somebody even if the old one was
-// acknowledged. Any other update, including a lower severity, changes only the text.
+// acknowledged. Any other update, including a lower severity, changes only the text. An update that would tell a
+// destination nothing new is not sent there.
+//
+// # Audiences
+//
+// A route with an [Audience] hears only of some domains. Its events are built anew (audience.go), and its alert ends
+// when those domains work (standing.go).
 package notify
 
 import (
@@ -121,11 +127,34 @@ type Event struct {
 	// SeemsOver is set on an update which says that mail seems to work again.
 	SeemsOver bool `json:"seems_over,omitempty"`
 
+	// IsGeneral is set if the text is about no domain, so that any audience may read it.
+	IsGeneral bool `json:"general,omitempty"`
+
+	// IsForOperator is set on a ticket about the monitor itself. See Selection.Monitor.
+	IsForOperator bool `json:"for_operator,omitempty"`
+
+	// Occasion is set if the event only accompanies an alert, or is not in the outbox for another reason.
+	Occasion Occasion `json:"-"`
+
+	// Acknowledgement is set on that occasion.
+	Acknowledgement api.Event `json:"-"`
+
+	// Audience is for whom the event is worded, or nil for the operator. The pipeline fills it in.
+	Audience *Audience `json:"-"`
+
+	// News may be set by Config.Describe. An update is sent only if it differs. The default is the text.
+	News string `json:"-"`
+
+	// MayHaveArrived is set if an earlier attempt may have left this notification at the destination. The pipeline fills
+	// it in.
+	MayHaveArrived bool `json:"-"`
+
 	// Earlier holds the alert's earlier triggers that may have reached a destination, oldest
 	// first. The pipeline fills it in.
 	Earlier []Event `json:"-"`
 
 	// Own has the services for which the destination gets the event. The pipeline fills it in for Config.Amend.
+	// For Config.Describe, it has those of the audience that this or an earlier trigger has been about.
 	Own []string `json:"-"`
 
 	// IsOpenThere is set if the destination has accepted the alert of this outage before, so that the event wakes nobody.
@@ -143,6 +172,25 @@ type Event struct {
 	// FirstSummary is the summary with which the alert was opened at the destination, by whichever coordinator.
 	// The pipeline fills it in.
 	FirstSummary string `json:"-"`
+}
+
+// Occasion is why an event is sent that is not in the outbox.
+type Occasion string
+
+// The occasions.
+const (
+	Reminder        Occasion = "reminder"
+	Acknowledgement Occasion = "acknowledgement"
+	Precaution      Occasion = "precaution" // the resolve of an alert that may not exist
+)
+
+// withLabelsOf returns a resolve with the labels of a trigger. Receivers match the two by those, and the configuration
+// may have changed in between.
+func (e Event) withLabelsOf(trigger Event) Event {
+	e.Severity, e.Class = trigger.Severity, trigger.Class
+	e.Source, e.Component = trigger.Source, trigger.Component
+	e.Services, e.Degraded = trigger.Services, trigger.Degraded
+	return e
 }
 
 // NewEvent returns an event with all that every notification needs but its action. The severity follows from the class.
@@ -186,6 +234,17 @@ func (e Event) Heading() string {
 		return e.Title + " (update)"
 	}
 	return e.Title
+}
+
+// StatusURL returns the page to which a destination should link, given the operator's status page.
+func (e Event) StatusURL(operators string) string {
+	if e.Audience == nil {
+		return operators
+	}
+	if i := slices.IndexFunc(e.Links, func(l Link) bool { return l.Kind == "status" }); i >= 0 {
+		return e.Links[i].Href
+	}
+	return ""
 }
 
 // IsGoodNews reports whether a chat room should show the event in green.
@@ -358,114 +417,3 @@ func (e *Error) Error() string { return e.Err.Error() }
 
 // Unwrap returns the cause.
 func (e *Error) Unwrap() error { return e.Err }
-
-// Route sends matching events to a destination.
-type Route struct {
-	To Destination
-
-	// StandIn gets an alert if To refuses it permanently or has not accepted it within a
-	// minute. It is optional.
-	StandIn Destination
-
-	Only *Selection // nil matches all events
-}
-
-// Selection names the services whose events a route gets. The zero value selects nothing.
-type Selection struct {
-	Alerts  []string // outages, and a blind monitor
-	Tickets []string // all else
-
-	AlertsAreTickets bool // Tickets also selects outages and a blind monitor, which then arrive as warnings
-}
-
-func (r Route) isMatch(e Event) bool {
-	if e.Only != "" {
-		return r.To.Name() == e.Only
-	}
-	return r.getsAlert(e) || r.getsTicket(e)
-}
-
-func (r Route) getsAlert(e Event) bool {
-	if r.Only == nil {
-		return true
-	}
-	return e.isAlert() && slices.ContainsFunc(r.Only.Alerts, e.isAbout)
-}
-
-func (r Route) getsTicket(e Event) bool {
-	switch {
-	case r.Only == nil, r.To.Name() == e.Except:
-		return false
-	case r.Only.AlertsAreTickets && slices.ContainsFunc(r.Only.Tickets, e.isAbout):
-		return true
-	case e.isAlert():
-		return slices.ContainsFunc(e.Degraded, func(service string) bool { return slices.Contains(r.Only.Tickets, service) })
-	}
-	return slices.ContainsFunc(r.Only.Tickets, e.isAbout)
-}
-
-// limitSeverity returns the event as a destination gets it. If that has the alert only as a ticket,
-// no version is above a warning, although another team is alerted with it.
-func limitSeverity(routes []Route, to Destination, e Event) Event {
-	hasTicket := slices.ContainsFunc(routes, func(r Route) bool {
-		return r.To.Name() == to.Name() && slices.ContainsFunc(e.Versions(), r.getsTicket)
-	})
-	if !hasTicket {
-		return e
-	}
-
-	versions := e.Versions()
-	for i, v := range versions {
-		sendsAlert := func(r Route) bool { return r.getsAlert(v) && hasDestination(ListDestinations([]Route{r}), to.Name()) }
-		if v.Severity.IsAbove(Warning) && !slices.ContainsFunc(routes, sendsAlert) {
-			versions[i].Severity = Warning
-		}
-	}
-
-	last := len(versions) - 1
-	e = versions[last]
-	e.Earlier = versions[:last]
-	return e
-}
-
-// isAbout reports whether the event concerns a service. A silence that names none concerns all.
-func (e Event) isAbout(service string) bool {
-	isAboutAll := e.Class == Silence && len(e.Services) == 0
-	return isAboutAll || slices.Contains(e.Services, service)
-}
-
-// MatchingRoutes returns the routes that match any version of the event's alert.
-func MatchingRoutes(routes []Route, e Event) (out []Route) {
-	for _, r := range routes {
-		if slices.ContainsFunc(e.Versions(), r.isMatch) {
-			out = append(out, r)
-		}
-	}
-	return out
-}
-
-// ChangeDestinations returns the routes' destinations that record changes, each once.
-func ChangeDestinations(routes []Route) (out []Changer) {
-	for _, d := range ListDestinations(routes) {
-		if c, ok := d.(Changer); ok {
-			out = append(out, c)
-		}
-	}
-	return out
-}
-
-// ListDestinations returns each destination and stand-in of the routes once.
-func ListDestinations(routes []Route) (out []Destination) {
-	for _, r := range routes {
-		for _, d := range []Destination{r.To, r.StandIn} {
-			if d != nil && !hasDestination(out, d.Name()) {
-				out = append(out, d)
-			}
-		}
-	}
-	return out
-}
-
-func hasDestination(list []Destination, name string) bool {
-	return slices.ContainsFunc(list, func(d Destination) bool { return d.Name() == name })
-}

@@ -12,11 +12,15 @@ import (
 	"mailquorum/internal/api"
 	"mailquorum/internal/cluster/wire"
 	"mailquorum/internal/roster"
+	"mailquorum/internal/wait"
 	"mailquorum/probes"
 )
 
-// maxReceipts limits the receipts that are kept per coordinator.
-const maxReceipts = 4096
+// Of each coordinator, at most maxReceipts are kept, or receiptsPerDestination for each destination if that is more.
+const (
+	maxReceipts            = 4096
+	receiptsPerDestination = 128
+)
 
 // maxFirstSummary limits the summary in a receipt, in characters.
 const maxFirstSummary = 250
@@ -52,12 +56,12 @@ func (p *Pipeline) ReceiveReceipt(now time.Time, e wire.Envelope, raw []byte) (i
 	if _, err := e.Verify(p.cfg.Roster); err != nil {
 		return false, err
 	}
-	if p.cfg.Store.CountReceipts(e.Node) >= maxReceipts {
-		return false, fmt.Errorf("%w: more than %d receipts from %s", wire.ErrMalformed, maxReceipts, e.Node)
+	if most := max(maxReceipts, receiptsPerDestination*len(p.reachable)); p.cfg.Store.CountReceipts(e.Node) >= most {
+		return false, fmt.Errorf("%w: more than %d receipts from %s", wire.ErrMalformed, most, e.Node)
 	}
 
 	p.cfg.Store.Note(store.Change{Receipts: []store.Receipt{r}})
-	p.Wake()
+	wait.Signal(p.heard)
 	return true, nil
 }
 
@@ -85,6 +89,8 @@ func decodeReceipt(e wire.Envelope, cluster string) (store.Receipt, error) {
 		Unconfirmed:  m.Unconfirmed,
 		Retrying:     time.Duration(m.Retrying) * time.Millisecond,
 		Answer:       probes.Clean(m.Answer),
+		News:         m.News,
+		IsNarrowed:   m.IsNarrowed,
 	}
 
 	switch {
@@ -125,6 +131,8 @@ func (p *Pipeline) publishReceipt(r store.Receipt) {
 		Unconfirmed:  r.Unconfirmed,
 		Retrying:     r.Retrying.Milliseconds(),
 		Answer:       r.Answer,
+		News:         r.News,
+		IsNarrowed:   r.IsNarrowed,
 	}))
 
 	p.cfg.Gossip(r.Raw)
@@ -164,7 +172,7 @@ type AlertAt struct {
 // configured destination or a former pager, sorted.
 func (p *Pipeline) UnresolvedAlerts(before time.Time) (out []api.AlertID) {
 	isSelected := func(r store.Receipt) bool {
-		return r.Seen.Before(before) && hasDestination(p.reachable, r.Destination)
+		return r.Seen.Before(before) && p.ledger.isReachable[r.Destination]
 	}
 	for _, a := range p.ledger.listUnresolved(isSelected) {
 		out = append(out, a.Alert)

@@ -25,26 +25,42 @@ type AlertedRoom struct {
 	Since    time.Time // when the room accepted the alert
 	Raised   time.Time // when the first destination did
 	Services []string  // whose alerts the room gets
+
+	IsNarrowed bool // it is never the operator's, so Config.Describe words all its messages
 }
 
 // ListAlertedRooms returns the chat rooms that have accepted one of an incident's alerts, each with the last of those.
 // services are the ones that the incident may concern.
 func (p *Pipeline) ListAlertedRooms(alerts []api.AlertID, services []string) (out []AlertedRoom) {
+	raised := p.findRaised(alerts)
 	for _, room := range p.destinations {
 		if !isChatRoom(room) {
 			continue
 		}
 
 		for _, alert := range slices.Backward(alerts) {
-			receipts := p.cfg.Store.ListReceipts(alert)
-			if since := firstAccepted(receipts, room); !since.IsZero() {
+			if since := p.findOpened(alert, room); !since.IsZero() {
 				own := p.SelectAlerted(room.Name(), services)
-				out = append(out, AlertedRoom{room, alert, since, firstAccepted(receipts, nil), own})
+				out = append(out, AlertedRoom{room, alert, since, raised[alert], own, p.reaches[room.Name()].wide != nil})
 				break
 			}
 		}
 	}
 	return out
+}
+
+// findRaised returns when any destination first accepted each of some alerts.
+func (p *Pipeline) findRaised(alerts []api.AlertID) map[api.AlertID]time.Time {
+	raised := map[api.AlertID]time.Time{}
+	for _, alert := range alerts {
+		raised[alert] = firstAccepted(p.cfg.Store.ListReceipts(alert), nil)
+	}
+	return raised
+}
+
+// findOpened returns when a destination accepted an alert that is still open there, or zero.
+func (p *Pipeline) findOpened(alert api.AlertID, to Destination) time.Time {
+	return firstAccepted(selectPresent(p.cfg.Store.ListReceiptsAt(alert, to.Name()), store.Trigger), to)
 }
 
 // firstAccepted returns when a destination first accepted an alert, or zero. A nil destination selects all.
@@ -65,11 +81,10 @@ func isOfAlert(r store.Receipt) bool {
 
 // SelectAlerted returns those of the services whose outages a destination gets as alerts, if only as a stand-in.
 func (p *Pipeline) SelectAlerted(destination string, services []string) []string {
-	return slices.DeleteFunc(slices.Clone(services), func(service string) bool {
+	reach := p.reaches[destination]
+	return slices.DeleteFunc(reach.wide.Select(services), func(service string) bool {
 		outage := Event{Class: string(api.LevelOutage), Services: []string{service}}
-		return !slices.ContainsFunc(p.cfg.Routes, func(r Route) bool {
-			return hasDestination(ListDestinations([]Route{r}), destination) && r.getsAlert(outage)
-		})
+		return !slices.ContainsFunc(reach.routes, func(r Route) bool { return r.getsAlert(outage) })
 	})
 }
 
@@ -84,8 +99,8 @@ func (p *Pipeline) DueReminder(now time.Time, a AlertedRoom, repeat time.Duratio
 	isLate := now.Sub(due) >= min(repeat/2, p.timing.Scale(reminderGrace))
 
 	// The nearest reminder counts, since a coordinator that lacks the alert's first receipt counts from its repetition.
-	isSent := slices.ContainsFunc(p.cfg.Store.ListReceipts(a.Alert), func(r store.Receipt) bool {
-		return r.IsReminder() && r.Destination == a.Room.Name() && r.At.Sub(due).Abs() < repeat/2
+	isSent := slices.ContainsFunc(p.cfg.Store.ListReceiptsAt(a.Alert, a.Room.Name()), func(r store.Receipt) bool {
+		return r.IsReminder() && r.At.Sub(due).Abs() < repeat/2
 	})
 	return due, !isLate && !isSent
 }
@@ -93,7 +108,7 @@ func (p *Pipeline) DueReminder(now time.Time, a AlertedRoom, repeat time.Duratio
 // IsAcknowledgementDue reports whether this coordinator should tell a room now that its alert has been acknowledged.
 // Call it like DueReminder.
 func (p *Pipeline) IsAcknowledgementDue(now time.Time, a AlertedRoom) bool {
-	sent := sentReceipts(p.cfg.Store.ListReceipts(a.Alert), store.AcknowledgementID(a.Alert), a.Room)
+	sent := sentReceipts(p.cfg.Store.ListReceiptsAt(a.Alert, a.Room.Name()), store.AcknowledgementID(a.Alert), a.Room)
 	return len(sent) == 0 && p.isMyMinute(now)
 }
 
@@ -107,11 +122,13 @@ func (p *Pipeline) isMyMinute(now time.Time) bool {
 
 // Remind sends a reminder, and blocks for up to AttemptLasts.
 func (p *Pipeline) Remind(ctx context.Context, a AlertedRoom, e Event) {
+	e.Occasion = Reminder
 	p.sendToRoom(ctx, a, store.ReminderID(a.Alert), e)
 }
 
 // SendAcknowledgement tells a room who has acknowledged its alert, and blocks for up to AttemptLasts.
 func (p *Pipeline) SendAcknowledgement(ctx context.Context, a AlertedRoom, e Event) {
+	e.Occasion = Acknowledgement
 	p.sendToRoom(ctx, a, store.AcknowledgementID(a.Alert), e)
 }
 
@@ -121,9 +138,10 @@ func (p *Pipeline) sendToRoom(ctx context.Context, a AlertedRoom, id store.JobID
 	ctx, done := p.outliveShutdown(ctx)
 	defer done()
 
-	err := p.sendOnce(ctx, a.Room, e)
+	m := p.address(a.Room, e)
+	err := p.sendOnce(ctx, m)
 	if err == nil || !err.Rejected {
-		receipt := p.ledger.nextIntent(id, a.Room)
+		receipt := p.ledger.nextIntent(id, m)
 		receipt.State = store.Sent
 		p.publishReceipt(receipt)
 	}

@@ -31,7 +31,7 @@ func (p *Pipeline) RepeatTrigger(ctx context.Context, alert api.AlertID) {
 
 		if e, ok := p.findAcceptedTrigger(alert, d); ok {
 			all.Go(func() {
-				if err := p.sendOnce(ctx, d, p.prepareEvent(d, e)); err != nil {
+				if err := p.sendOnce(ctx, p.address(d, e)); err != nil {
 					p.cfg.Log.Debug("alert not refreshed", "key", alert.Key(), "destination", d.Name(), "err", err)
 				}
 			})
@@ -42,8 +42,12 @@ func (p *Pipeline) RepeatTrigger(ctx context.Context, alert api.AlertID) {
 // findAcceptedTrigger returns the newest of this coordinator's triggers that a destination has accepted from anybody.
 // A later one may still be waiting, perhaps for the end of a silence.
 func (p *Pipeline) findAcceptedTrigger(alert api.AlertID, to Destination) (Event, bool) {
-	receipts := p.cfg.Store.ListReceipts(alert)
-	for _, e := range slices.Backward(p.listTriggers(alert)) {
+	receipts := selectPresent(p.cfg.Store.ListReceiptsAt(alert, to.Name()), store.Trigger)
+	triggers := p.listTriggers(alert)
+	if audience := p.reaches[to.Name()].wide; audience != nil {
+		triggers = addReopenings(triggers, receipts, audience.Select(listAlertedServices(triggers)))
+	}
+	for _, e := range slices.Backward(triggers) {
 		if len(sentReceipts(receipts, e.jobID(), to)) > 0 {
 			return e, true
 		}
@@ -63,6 +67,12 @@ type AlertedPager struct {
 // ListAlertedPagers returns those of an incident's alerts that stand for some failing services at a pager. A service
 // belongs to the newest alert that has named it, so that it brings back only one. If none has, it belongs to the newest.
 func (p *Pipeline) ListAlertedPagers(alerts []api.AlertID, failing []string) (out []AlertedPager) {
+	raised := p.findRaised(alerts)
+	alerted := map[api.AlertID][]string{}
+	for _, alert := range alerts {
+		alerted[alert] = listAlertedServices(p.listTriggers(alert))
+	}
+
 	for _, pager := range p.destinations {
 		if !isDeduplicator(pager) || isForgetful(pager) {
 			continue
@@ -71,10 +81,9 @@ func (p *Pipeline) ListAlertedPagers(alerts []api.AlertID, failing []string) (ou
 		var accepted []AlertedPager // newest first
 		var named [][]string        // by each of those
 		for _, alert := range slices.Backward(alerts) {
-			receipts := p.cfg.Store.ListReceipts(alert)
-			if since := firstAccepted(receipts, pager); !since.IsZero() {
-				a := AlertedPager{Pager: pager, Alert: alert, Since: since, Raised: firstAccepted(receipts, nil)}
-				accepted, named = append(accepted, a), append(named, p.listAlertedServices(alert))
+			if since := p.findOpened(alert, pager); !since.IsZero() {
+				a := AlertedPager{Pager: pager, Alert: alert, Since: since, Raised: raised[alert]}
+				accepted, named = append(accepted, a), append(named, alerted[alert])
 			}
 		}
 		if accepted == nil {
@@ -90,9 +99,9 @@ func (p *Pipeline) ListAlertedPagers(alerts []api.AlertID, failing []string) (ou
 	return out
 }
 
-// listAlertedServices returns the services for which any version of an alert has woken somebody.
-func (p *Pipeline) listAlertedServices(alert api.AlertID) (services []string) {
-	for _, e := range p.listTriggers(alert) {
+// listAlertedServices returns the services for which any of an alert's triggers has woken somebody.
+func listAlertedServices(triggers []Event) (services []string) {
+	for _, e := range triggers {
 		if e.isAlert() {
 			services = append(services, e.Services...)
 		}
@@ -116,10 +125,10 @@ func (p *Pipeline) IsRepeatDue(now time.Time, a AlertedPager, every time.Duratio
 
 	// The coordinators may count from receipts that are some seconds apart.
 	minute := MinuteSlots * p.timing.Rank
-	return !slices.ContainsFunc(p.cfg.Store.ListReceipts(a.Alert), func(r store.Receipt) bool {
+	return !slices.ContainsFunc(p.cfg.Store.ListReceiptsAt(a.Alert, a.Pager.Name()), func(r store.Receipt) bool {
 		isRepeated := r.IsReminder() && r.Seen.After(due.Add(-minute)) && r.Seen.Before(now.Add(minute))
 		isResolved := r.Action == store.Resolve && r.State == store.Sent && r.At.After(a.Since)
-		return r.Destination == a.Pager.Name() && (isRepeated || isResolved)
+		return isRepeated || isResolved
 	})
 }
 
@@ -137,14 +146,12 @@ func (p *Pipeline) Repeat(ctx context.Context, a AlertedPager) {
 	ctx, done := p.outliveShutdown(ctx)
 	defer done()
 
-	e = p.prepareEvent(a.Pager, e)
+	m := p.address(a.Pager, e)
 	id := store.ReminderID(a.Alert)
-	err := p.sendOnce(ctx, a.Pager, e)
+	err := p.sendOnce(ctx, m)
 	if err == nil {
-		receipt := p.ledger.nextIntent(id, a.Pager)
+		receipt := p.ledger.nextIntent(id, m) // an alert that returns has the title in it, and is acknowledged by that
 		receipt.State = store.Sent
-		receipt.Title = TitleChecksum(e.Summary) // an alert that returns has this title, and is acknowledged by it
-		receipt.FirstSummary = e.FirstSummary
 		p.publishReceipt(receipt)
 	}
 	p.recordReminder(id, a.Pager, err)

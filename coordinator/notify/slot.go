@@ -22,6 +22,30 @@ func isUrgent(routes []Route, to Destination, e Event) bool {
 	return !isInbox(to) && limitSeverity(routes, to, e).Peak().Severity.IsAbove(Warning)
 }
 
+// batchSize is how many attempts at audiences' destinations may begin in a quarter of a slot. That is 25 a second, and
+// leaves room for their receipts on the links between the hosts.
+const batchSize = 25
+
+// batch counts the attempts at audiences' destinations until its end.
+type batch struct {
+	count int
+	end   time.Time
+}
+
+// isAudiencesTurn reports whether a delivery to an audience may go on to its slot. It waits for room in a batch. If
+// the operator's destinations have yet to be tried, it waits for that too, but no longer than all slots take.
+func (p *Pipeline) isAudiencesTurn(now time.Time, d *delivery, awaitsOperator bool) bool {
+	cycle := p.timing.Rank * time.Duration(len(p.coordinators))
+	if awaitsOperator && !p.isDue(now, d.start.Add(cycle)) {
+		return false
+	}
+
+	if !now.Before(p.batch.end) {
+		p.batch = batch{end: now.Add(p.timing.Rank / 4)}
+	}
+	return p.batch.count < batchSize || p.isDue(now, p.batch.end)
+}
+
 // isMySlot is the second stage.
 func (p *Pipeline) isMySlot(now time.Time, d *delivery) bool {
 	if p.sending[d.alert()] {
@@ -76,8 +100,7 @@ func (p *Pipeline) isPatientSlot(now time.Time, d *delivery) bool {
 // nextOwnSlot returns when this coordinator may begin an attempt, from t on and after its own backoff. A cycle of slots
 // begins at start.
 func (p *Pipeline) nextOwnSlot(d *delivery, start, t time.Time) time.Time {
-	rank := CoordinatorRank(d.job.Alert.Key(), p.cfg.Self, p.coordinators)
-	return nextSlot(start, instant.Max(t, d.retryAt), rank, len(p.coordinators), p.timing.Rank)
+	return nextSlot(start, instant.Max(t, d.retryAt), d.rank, len(p.coordinators), p.timing.Rank)
 }
 
 // CoordinatorRank returns the position of self when the coordinators are sorted by
@@ -116,9 +139,9 @@ func intentLasts(slot time.Duration) time.Duration { return slot * 3 / 2 }
 
 // intentExpiry returns until when other coordinators' intents hold this one back.
 func (l ledger) intentExpiry(now time.Time, a AlertAt) (until time.Time) {
-	for _, r := range l.store.ListReceipts(a.Alert) {
+	for _, r := range l.store.ListReceiptsAt(a.Alert, a.Destination) {
 		isOthersIntent := r.State == store.Intent && r.Coordinator != l.self
-		if isOthersIntent && r.Destination == a.Destination && !r.Seen.After(now) {
+		if isOthersIntent && !r.Seen.After(now) {
 			until = instant.Max(until, r.Seen.Add(intentLasts(l.timing.Rank)))
 		}
 	}
@@ -141,9 +164,9 @@ func countCopies(r store.Receipt) uint32 {
 // since that last accepted one.
 func (l ledger) listUnconfirmed(now time.Time, d *delivery) (out []store.Receipt) {
 	var accepted time.Time
-	for _, r := range l.store.ListReceipts(d.job.Alert) {
+	for _, r := range l.listReceipts(d) {
 		switch {
-		case r.Destination != d.to.Name() || r.Action != d.job.Action || r.Seen.After(now):
+		case r.Action != d.job.Action || r.Seen.After(now):
 		case r.State == store.Sent:
 			accepted = instant.Max(accepted, r.Seen)
 		case countCopies(r) > 0:

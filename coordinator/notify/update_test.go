@@ -61,8 +61,12 @@ func withRooms(t *testing.T, story func(t *testing.T, w *world, all, urgent *roo
 
 // revise lets all running coordinators decide a revision of the first alert.
 func (w *world) revise(revision string, severity notify.Severity, need notify.Need) {
+	w.reviseTo(revision, "revision "+revision, severity, need)
+}
+
+func (w *world) reviseTo(revision, details string, severity notify.Severity, need notify.Need) {
 	e := event(alertID(1))
-	e.Action, e.Revision, e.Severity = store.Trigger, revision, severity
+	e.Action, e.Revision, e.Severity, e.Body = store.Trigger, revision, severity, []string{details}
 	if severity == notify.Critical {
 		e.Services = append(e.Services, "urgent")
 	}
@@ -104,6 +108,34 @@ func TestAnAlertIsRaisedLoweredAndResolved(t *testing.T) {
 		all.want(t, "slow", "down", "better", "end")
 		urgent.want(t, "down", "better", "end")
 		want(t, "calls at the stand-in", len(w.second.RecordedCalls()), 0)
+	})
+}
+
+// An update is left out if it says what the destination was told last, but not if that was told before something else.
+func TestAnUpdateWithoutNewsIsNotSent(t *testing.T) {
+	withRooms(t, func(t *testing.T, w *world, all, urgent *room) {
+		for i, details := range []string{
+			"No test message sent in the last 2 minutes has arrived.",
+			"No test message sent in the last 1 hour 2 minutes has arrived.",
+			"Mail is refused.",
+			"Mail is refused.",
+			"No test message sent in the last 3 hours has arrived.",
+		} {
+			w.reviseTo(fmt.Sprint(i), details, notify.Warning, notify.Send)
+			sleep(time.Hour)
+			w.rename("") // restarts all coordinators
+			sleep(time.Minute)
+		}
+		w.reviseTo("raised", "No test message sent in the last 4 hours has arrived.", notify.Critical, notify.Send)
+		sleep(time.Minute)
+		w.reviseTo("same", "No test message sent in the last 4 hours has arrived.", notify.Critical, notify.Send)
+		sleep(time.Minute)
+		all.want(t, "0", "2", "4", "raised")
+
+		// One receipt may be false, so the second host's copy of the alert still comes.
+		sleep(time.Hour)
+		urgent.want(t, "raised", "same")
+		want(t, "notifications that wait", w.nodes[0].p.CountWaiting(), 0)
 	})
 }
 

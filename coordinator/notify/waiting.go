@@ -16,7 +16,8 @@ import (
 // It goes by the receipts of all coordinators, so neither a restart nor an update makes an alert look newer.
 func (p *Pipeline) ListWaitingAlerts(now time.Time) (waiting []api.WaitingAlert) {
 	for _, row := range p.cfg.Store.ListJobs(false) {
-		if row.Action != store.Trigger || row.Alert.Subject.Kind() == api.SubjectTest {
+		if row.Action != store.Trigger || row.Alert.Subject.Kind() == api.SubjectTest ||
+			!slices.ContainsFunc(p.cfg.Store.ListReceipts(row.Alert), store.Receipt.HasFailed) {
 			continue
 		}
 		j, err := p.newJob(now, row)
@@ -24,9 +25,13 @@ func (p *Pipeline) ListWaitingAlerts(now time.Time) (waiting []api.WaitingAlert)
 			continue
 		}
 
-		receipts := p.listAlertReceipts(j)
 		knowsCause := func(d *delivery) bool { return !d.isTicket && p.holdOf(d.alert()) == heard }
+		isAccepted := slices.ContainsFunc(p.cfg.Store.ListDestinations(j.Alert), func(name string) bool {
+			return !firstAccepted(p.listAlertReceipts(j, name), nil).IsZero()
+		})
+		isUnheard := !isAccepted && !slices.ContainsFunc(j.deliveries, knowsCause)
 		for _, d := range j.deliveries {
+			receipts := p.listAlertReceipts(j, d.to.Name())
 			since, answer := findFailures(receipts, d.to)
 			if since.IsZero() || !firstAccepted(receipts, d.to).IsZero() || !p.ledger.isMissing(d) || p.checkNeeded(d) != Send {
 				continue
@@ -36,7 +41,7 @@ func (p *Pipeline) ListWaitingAlerts(now time.Time) (waiting []api.WaitingAlert)
 				Destination: d.to.Name(),
 				Answer:      answer,
 				Since:       since.UTC(),
-				IsUnheard:   firstAccepted(receipts, nil).IsZero() && !slices.ContainsFunc(j.deliveries, knowsCause),
+				IsUnheard:   isUnheard,
 			}
 			if !slices.Contains(waiting, alert) { // a stand-in has several deliveries
 				waiting = append(waiting, alert)
@@ -46,12 +51,14 @@ func (p *Pipeline) ListWaitingAlerts(now time.Time) (waiting []api.WaitingAlert)
 	return waiting
 }
 
-// listAlertReceipts returns the receipts of the attempts to wake somebody with any revision of a job's alert.
-func (p *Pipeline) listAlertReceipts(j *job) []store.Receipt {
-	return slices.DeleteFunc(p.cfg.Store.ListReceipts(j.Alert), func(r store.Receipt) bool {
-		getsTicket := func(d *delivery) bool { return d.isTicket && d.to.Name() == r.Destination }
-		return !isOfAlert(r) || slices.ContainsFunc(j.deliveries, getsTicket)
-	})
+// listAlertReceipts returns the receipts of the attempts to wake somebody at a destination with any revision of a job's
+// alert.
+func (p *Pipeline) listAlertReceipts(j *job, destination string) []store.Receipt {
+	if slices.ContainsFunc(j.deliveries, func(d *delivery) bool { return d.isTicket && d.to.Name() == destination }) {
+		return nil
+	}
+	receipts := selectPresent(p.cfg.Store.ListReceiptsAt(j.Alert, destination), store.Trigger)
+	return slices.DeleteFunc(receipts, func(r store.Receipt) bool { return !isOfAlert(r) })
 }
 
 // findFailures returns when the first failed attempt at a destination began, by this host's clock, and

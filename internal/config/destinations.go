@@ -95,11 +95,7 @@ const (
 // destinationSuffixes are those of all its secrets. No account or route may use these names.
 var destinationSuffixes = []string{"", webhookSuffix, tokenSuffix, basicAuthSuffix, keySuffix}
 
-const maxDestinations = 16
-
 func (c checker) checkDestinations() {
-	c.checkLength("destinations", len(c.f.Destinations), maxDestinations)
-
 	for name, d := range c.f.Destinations {
 		at := entry("destinations", name)
 		c.checkName(at, name)

@@ -196,7 +196,7 @@ func TestLimits(t *testing.T) {
 		{"host_secrets:\n" + repeat(1001, "- s%d\n"), "1001 entries: expected at most 1000"},
 		{"routes:\n" + repeat(1001, "  r%d: {}\n"), "1001 entries: expected at most 1000"},
 		{"regions:\n" + repeat(22, "  r%d: {}\n"), "22 entries: expected at most 21"},
-		{"alerts: {page: [d0]}\ndestinations:\n" + repeat(17, "  d%d: {type: slack}\n"), "17 entries: expected at most 16"},
+		{"alerts: {page: [d0]}\ndestinations:\n" + repeat(1001, "  d%d: {type: slack}\n"), "1001 entries: expected at most 1000"},
 	} {
 		problems := goodWith(t, c.part).problems()
 		if len(problems) != 1 || problems[0].Warning || !strings.Contains(problems[0].Text, c.want) {

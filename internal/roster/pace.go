@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 )
 
@@ -74,6 +75,9 @@ type Reserve struct {
 	Name string `json:"name"` // routes with the same name draw on the same reserve
 	Size int    `json:"size"` // messages in any Day
 }
+
+// IsForSending reports whether the reserve is of what an account may send, and not of what it may receive.
+func (r Reserve) IsForSending() bool { return strings.HasSuffix(r.Name, " sends") }
 
 // RouteIndex returns the index in Routes of the route with that name, or -1.
 func (s Service) RouteIndex(name string) int {

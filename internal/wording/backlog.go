@@ -237,6 +237,9 @@ func (n Notification) WithBacklog(in api.Incident) Notification {
 	if !in.HasBacklog() {
 		return n
 	}
+	if in.Backlog().Missing() == 0 { // it is inferred from other domains
+		return n.adding("But mail from that time may still be waiting.")
+	}
 	return n.adding("But " + countMissing(in.Backlog()) + " so far.")
 }
 
@@ -249,7 +252,7 @@ func BacklogTicket(in api.Incident, now time.Time) Notification {
 		"Queued mail usually arrives by itself, often within minutes. "+
 			"The final count follows when the backlog is over, or after a day.",
 		backlogAction(in),
-	).adding(asSentence(countMissing(b))).adding(onlyIf(in.MinorityMissingMail() != nil, checkMinority(in)))
+	).adding(onlyIf(b.Missing() > 0, asSentence(countMissing(b)))).adding(onlyIf(in.MinorityMissingMail() != nil, checkMinority(in)))
 }
 
 // backlogSubject names or counts an incident's domains without the removed ones, unless none is left.

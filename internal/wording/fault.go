@@ -26,6 +26,7 @@ type MailFault struct {
 	Onset     time.Time         // its first failure; zero if it began together with the incident
 	Stopped   time.Time         // when its present stop began; zero if its trouble began with that
 
+	IsInferred     bool // its own mail was not tested, and is taken to fare like that of its group
 	HasLateArrival bool // some of its mail has arrived late since the incident began
 
 	// At most one of the following groups is set. With none, the first regions have seen the mail work again.
@@ -105,6 +106,8 @@ func (f MailFault) observed() (clauses []string) {
 		return []string{"the monitor cannot tell, because too few regions can test it"}
 	case f.Condition == verdict.NotKnown:
 		return []string{"too few regions have seen it work yet"}
+	case f.IsInferred:
+		return []string{"this follows from a general failure on its path, and its own next test is still to come"}
 	case f.StuckMailboxes != nil:
 		return []string{"test messages to " + someOf(f.StuckMailboxes) + " " + fateOfMessages(f.Cause)}
 	case f.Condition == verdict.Stuck:

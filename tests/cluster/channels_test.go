@@ -268,6 +268,18 @@ func TestAMailAlertGoesAroundAnOutsideProviderThatHoldsMail(t *testing.T) {
 	})
 }
 
+func TestAMailedTicketGoesAroundAnOutsideProviderThatHoldsMail(t *testing.T) {
+	skipIfShort(t)
+	file := edited(withTickets(File), "[outside-1, outside-2]", "[outside-2]")
+	inWorld(t, file, func(b *bubble) {
+		b.startAlone(file)
+		b.Outside2.Set(mailsim.Hold)
+		b.within(20*time.Minute, "the alert", func() bool { return hasOpenOutage(b.Pager) })
+		b.silenceAll(time.Hour)
+		b.within(30*time.Second, "the ticket by mail", func() bool { return len(b.tickets()) > 0 })
+	})
+}
+
 // The outside accounts only receive, so the test mailbox is the only sender.
 func TestAMailAlertThatCanOnlyBeHeldIsNotCountedAsSent(t *testing.T) {
 	skipIfShort(t)

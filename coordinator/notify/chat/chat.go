@@ -15,15 +15,15 @@ import (
 // Format returns the body of the request for an event, which is sent as JSON.
 type Format func(notify.Event) any
 
-// Config is a chat room. Only OwnText and FallsAsleep are optional.
+// Config is a chat room. Only OwnNames and FallsAsleep are optional.
 type Config struct {
 	Name   string
 	Format Format
 	Post   post.Config
 
-	// OwnText is text that the administrator has written, such as the configuration file. The host names and URLs in it
+	// OwnNames are the host names and URLs that the administrator has written, as in the configuration file. They
 	// appear in messages as they are. All others are defanged, as in "mx[.]example[.]com".
-	OwnText string
+	OwnNames Names
 
 	FallsAsleep bool // its provider switches the URL off after some months without a message
 }
@@ -34,7 +34,7 @@ type Room struct {
 	name     string
 	format   Format
 	post     *post.Client
-	ownNames names
+	ownNames Names
 
 	fallsAsleep bool
 }
@@ -50,7 +50,7 @@ func New(cfg Config) (*Room, error) {
 	if err != nil {
 		return nil, fmt.Errorf("chat room: %w", err)
 	}
-	return &Room{cfg.Name, cfg.Format, c, findNames(cfg.OwnText), cfg.FallsAsleep}, nil
+	return &Room{cfg.Name, cfg.Format, c, cfg.OwnNames, cfg.FallsAsleep}, nil
 }
 
 // Name returns the configured name.

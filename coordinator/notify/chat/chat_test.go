@@ -32,7 +32,7 @@ func newRoom(t *testing.T, format Format, h http.HandlerFunc) *Room {
 		URL:   secret.New(server.URL + "/v1/spaces/AAAA/messages?key=planted-key&token=planted-token"),
 		Allow: []netip.Prefix{netip.MustParsePrefix("127.0.0.0/8")},
 	}
-	room, err := New(Config{Name: "room", Format: format, Post: to, OwnText: ownText})
+	room, err := New(Config{Name: "room", Format: format, Post: to, OwnNames: FindNames(ownText)})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -97,7 +97,7 @@ func TestA503IsARefusal(t *testing.T) {
 }
 
 func TestDefang(t *testing.T) {
-	own := findNames(ownText)
+	own := FindNames(ownText)
 	for _, text := range []string{
 		"Mail to example.com is stuck. The reply is 451 4.3.0, after 0.1 s.",
 		"The password of canary@Example.com, in mailquorum.yaml. Run `mailquorum silence example.com-inbound --for 2h`.",

@@ -23,11 +23,12 @@ const (
 	hostPattern = `(?:(?:[\pL\pN_-]+\.)+(?:xn--[\w-]+|\pL{2,})|(?:\d+\.){3}\d+(?::\d+)?/)` // an IP address needs a path
 )
 
-// names is a set of URLs and host names, in lower case.
-type names map[string]bool
+// Names is a set of URLs and host names, in lower case.
+type Names map[string]bool
 
-func findNames(text string) names {
-	found := names{}
+// FindNames returns those in a text.
+func FindNames(text string) Names {
+	found := Names{}
 	for _, match := range linkPattern.FindAllString(strings.ToLower(text), -1) {
 		found[strings.TrimPrefix(match, "@")] = match != "@" && match != "://"
 	}
@@ -35,7 +36,7 @@ func findNames(text string) names {
 }
 
 // defangEvent defangs all of an event that a chat room shows, except for its links, which are the monitor's own.
-func (own names) defangEvent(e notify.Event) notify.Event {
+func (own Names) defangEvent(e notify.Event) notify.Event {
 	e.Title = own.defang(e.Title)
 	e.Summary = own.defang(e.Summary)
 	e.Body = append([]string(nil), e.Body...)
@@ -47,7 +48,7 @@ func (own names) defangEvent(e notify.Event) notify.Event {
 
 var defangSigns = strings.NewReplacer("://", "[:]//", ".", "[.]", "@", "[@]").Replace
 
-func (own names) defang(text string) string {
+func (own Names) defang(text string) string {
 	text = linkPattern.ReplaceAllStringFunc(text, func(match string) string {
 		lower := strings.ToLower(match)
 		if own[strings.TrimPrefix(lower, "@")] || !mayBecomeLink(lower) {

@@ -21,15 +21,20 @@ import (
 	"mailquorum/probes"
 )
 
-// SubmitFunc submits a mail to an address. It chooses the sender, for whom compose returns the
-// message. It blocks until a server has accepted that or ctx ends. An error other than a
-// *probes.Error means that nothing was sent.
-type SubmitFunc func(ctx context.Context, to string, compose func(from string) []byte) error
+// Letter is a mail that has no sender yet.
+type Letter struct {
+	To       string
+	Compose  func(from string) []byte // returns the message for a sender
+	Audience *notify.Audience         // of its readers; nil: the operator
 
-type alertKey struct{}
+	IsAlert        bool // it should wake somebody
+	EndsAlert      bool // it resolves one that did
+	MayHaveArrived bool // by an earlier attempt
+}
 
-// IsAlert reports whether the context of a SubmitFunc is that of a mail which should wake somebody.
-func IsAlert(ctx context.Context) bool { return ctx.Value(alertKey{}) == true }
+// SubmitFunc chooses the sender of a mail, and submits it. It blocks until a server has accepted that or ctx ends. An
+// error other than a *probes.Error means that nothing was sent.
+type SubmitFunc func(context.Context, Letter) error
 
 // Config is a mail address.
 type Config struct {
@@ -63,8 +68,15 @@ func (d *Destination) Send(ctx context.Context, e notify.Event) error {
 		return &notify.Error{Permanent: true, Rejected: true, Err: err}
 	}
 
-	ctx = context.WithValue(ctx, alertKey{}, e.Action == store.Trigger && api.Level(e.Class).Wakes())
-	err := d.cfg.Submit(ctx, d.cfg.To, func(from string) []byte { return compose(time.Now(), from, d.cfg.To, e) })
+	wakes := api.Level(e.Class).Wakes()
+	err := d.cfg.Submit(ctx, Letter{
+		To:             d.cfg.To,
+		Compose:        func(from string) []byte { return compose(time.Now(), from, d.cfg.To, e) },
+		Audience:       e.Audience,
+		IsAlert:        wakes && e.Action == store.Trigger,
+		EndsAlert:      wakes && e.Action == store.Resolve,
+		MayHaveArrived: e.MayHaveArrived,
+	})
 	if err == nil {
 		return nil
 	}
@@ -82,7 +94,7 @@ func (d *Destination) Send(ctx context.Context, e notify.Event) error {
 func compose(now time.Time, from, to string, e notify.Event) []byte {
 	_, domain, _ := strings.Cut(from, "@")
 	thread := sha256.Sum256([]byte(e.Alert.Key()))
-	message := sha256.Sum256(fmt.Append(nil, e.Alert.Key(), e.Action, e.Revision, to))
+	message := sha256.Sum256(fmt.Append(nil, e.Alert.Key(), e.Action, e.Revision, to, firstRevision(e)))
 
 	var b bytes.Buffer
 	for _, field := range [][2]string{
@@ -104,6 +116,14 @@ func compose(now time.Time, from, to string, e notify.Event) []byte {
 	_, _ = io.WriteString(w, body(e)) // a buffer does not fail
 	_ = w.Close()
 	return b.Bytes()
+}
+
+// firstRevision tells apart the resolves of an audience's alert, which can open more than once under one key.
+func firstRevision(e notify.Event) string {
+	if e.Audience == nil || e.Action != store.Resolve || len(e.Earlier) == 0 {
+		return ""
+	}
+	return e.Earlier[0].Revision
 }
 
 // subject returns the status and the summary. Its 160 characters stay within the 998 bytes of a line in usual text.

@@ -63,7 +63,7 @@ func TestSendSaysWhetherTheMailMayHaveLeft(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			d, err := New(Config{
 				To:     "ops@b.test",
-				Submit: func(context.Context, string, func(string) []byte) error { return x.cause },
+				Submit: func(context.Context, Letter) error { return x.cause },
 			})
 			if err != nil {
 				t.Fatal(err)

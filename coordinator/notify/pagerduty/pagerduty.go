@@ -146,7 +146,7 @@ func (d *Destination) sendTrigger(ctx context.Context, key string, e notify.Even
 		Action:    store.Trigger,
 		DedupKey:  key,
 		Client:    "mailquorum",
-		ClientURL: d.cfg.ClientURL,
+		ClientURL: e.StatusURL(d.cfg.ClientURL),
 		Links:     e.Links,
 		Payload:   p,
 	})

@@ -124,7 +124,7 @@ func (d *Destination) message(e notify.Event) message {
 		GroupLabels:       map[string]string{"key": e.Alert.Key()},
 		CommonLabels:      a.Labels,
 		CommonAnnotations: a.Annotations,
-		ExternalURL:       d.cfg.URL,
+		ExternalURL:       e.StatusURL(d.cfg.URL),
 		Alerts:            []alert{a},
 	}
 }

@@ -11,7 +11,7 @@ import (
 	"mailquorum/internal/roster"
 )
 
-// maxSeen is how many messages a node remembers in order to drop repetitions.
+// maxSeen is how many messages a node remembers in order to drop repetitions, besides the receipts and their intents.
 const maxSeen = 4096
 
 // Handler receives a new message whose signature is valid, and reports whether to forward it.

@@ -148,7 +148,7 @@ func New(cfg Config) (*Node, error) {
 	}
 	cfg.Log = cmp.Or(cfg.Log, slog.New(slog.DiscardHandler)).With("node", cfg.Name)
 
-	seen, err := lru.New[[sha256.Size]byte, struct{}](maxSeen)
+	seen, err := lru.New[[sha256.Size]byte, struct{}](maxSeen + 2*wire.CountRetainedReceipts(cfg.Roster))
 	if err != nil {
 		return nil, err
 	}
@@ -158,6 +158,7 @@ func New(cfg Config) (*Node, error) {
 		Timing:     cfg.Roster.Timing.WithDefaults(),
 		created:    time.Now(),
 		seen:       seen,
+		retained:   wire.RetainedMessages{MaxReceipts: wire.CountRetainedReceipts(cfg.Roster)},
 		reportDue:  make(chan struct{}, 1),
 		board:      wire.NewBoard(cfg.Roster, cfg.Name),
 		exchange:   wire.NewExchange(cfg.Roster),

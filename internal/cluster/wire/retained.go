@@ -16,8 +16,17 @@ import (
 // carries all of them.
 var maxRetained = map[string]int{"delivery": 256, "incident": 512, "remark": 256}
 
-// maxRetainedSize limits a retained message, in bytes.
-const maxRetainedSize = 8 << 10
+// The limits of a retained message, in bytes. There can be many more receipts than other messages.
+const (
+	maxRetainedSize = 8 << 10
+	maxReceiptSize  = 2 << 10
+)
+
+// CountRetainedReceipts returns how many receipts the nodes of a roster retain. Each domain may have a destination, whose
+// alert and resolve take up to a dozen. The limit keeps an exchange of state within its 16 MiB.
+func CountRetainedReceipts(r *roster.Roster) int {
+	return min(max(maxRetained["delivery"], 12*len(r.Services)), 6144)
+}
 
 // Retained is a message that nodes keep for peers that missed it.
 type Retained struct {
@@ -31,41 +40,50 @@ type Retained struct {
 // depend on the order of arrival. Otherwise nodes would keep sending each other messages that they
 // have evicted. The zero value is empty. It is not safe for concurrent use.
 type RetainedMessages struct {
+	MaxReceipts int // see CountRetainedReceipts; 0: as for a small roster
+
 	sorted []Retained // by Key
+	digest uint64
 }
 
 // Put adds a message, and reports whether it was kept.
 func (s *RetainedMessages) Put(m Retained) bool {
-	i, found := slices.BinarySearchFunc(s.sorted, m.Key, func(a Retained, key string) int {
-		return cmp.Compare(a.Key, key)
-	})
+	i, found := s.find(m.Key)
 	if found {
 		if cmp.Or(slices.Compare(m.Rank, s.sorted[i].Rank), bytes.Compare(m.Raw, s.sorted[i].Raw)) <= 0 {
 			return false
 		}
+		s.digest += Fingerprint(m.Raw) - Fingerprint(s.sorted[i].Raw)
 		s.sorted[i] = m
 		return true
 	}
 	s.sorted = slices.Insert(s.sorted, i, m)
+	s.digest += Fingerprint(m.Raw)
 
 	class, _, _ := strings.Cut(m.Key, "/")
-	oldest := i
-	n := 0
-	for j, other := range s.sorted {
-		if !strings.HasPrefix(other.Key, class+"/") {
-			continue
-		}
-		n++
-		if cmp.Or(cmp.Compare(other.At, s.sorted[oldest].At), cmp.Compare(j, oldest)) < 0 {
+	first, _ := s.find(class + "/")
+	end, _ := s.find(class + "0") // the character after the slash
+	most := maxRetained[class]
+	if class == "delivery" {
+		most = max(most, s.MaxReceipts)
+	}
+	if end-first <= most {
+		return true
+	}
+
+	oldest := first
+	for j := first; j < end; j++ {
+		if s.sorted[j].At < s.sorted[oldest].At {
 			oldest = j
 		}
 	}
-
-	if n <= maxRetained[class] {
-		return true
-	}
+	s.digest -= Fingerprint(s.sorted[oldest].Raw)
 	s.sorted = slices.Delete(s.sorted, oldest, oldest+1)
 	return oldest != i
+}
+
+func (s *RetainedMessages) find(key string) (i int, found bool) {
+	return slices.BinarySearchFunc(s.sorted, key, func(a Retained, key string) int { return cmp.Compare(a.Key, key) })
 }
 
 // Raw returns all messages in the order of their keys. Receipts come before incident records, so a
@@ -79,12 +97,7 @@ func (s *RetainedMessages) Raw() [][]byte {
 }
 
 // Digest returns the sum of the messages' fingerprints.
-func (s *RetainedMessages) Digest() (sum uint64) {
-	for _, m := range s.sorted {
-		sum += Fingerprint(m.Raw)
-	}
-	return sum
-}
+func (s *RetainedMessages) Digest() uint64 { return s.digest }
 
 // Receipt is the body of a KindReceipt message. It states how far its signer has come in sending one
 // notification to one destination.
@@ -106,6 +119,10 @@ type Receipt struct {
 	// 0.7.0 does not send these.
 	Retrying int64  `cbor:"14,keyasint,omitempty"` // milliseconds from the first attempt until At
 	Answer   string `cbor:"15,keyasint,omitempty"` // to the last attempt that failed, without secrets
+
+	// 0.9.2 does not send these.
+	News       uint32 `cbor:"16,keyasint,omitempty"` // a checksum of what the notification has said
+	IsNarrowed bool   `cbor:"17,keyasint,omitempty"` // it was worded for some domains only
 }
 
 // Alert identifies the alert of a receipt. The fields are those of api.AlertID.
@@ -122,7 +139,7 @@ func NewRetained(r *roster.Roster, e Envelope, raw []byte) (Retained, error) {
 	if n, ok := r.Node(e.Node); !ok || !n.IsCoordinator() {
 		return Retained{}, ErrUnknown
 	}
-	if len(raw) > maxRetainedSize {
+	if len(raw) > maxRetainedSize || e.Kind == KindReceipt && len(raw) > maxReceiptSize {
 		return Retained{}, fmt.Errorf("%w: %d bytes", ErrMalformed, len(raw))
 	}
 
