@@ -1,7 +1,6 @@
 package node
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	stdlog "log"
@@ -13,11 +12,9 @@ import (
 	"path"
 	"slices"
 	"strings"
-	"sync"
 	"sync/atomic"
 	"time"
 
-	"golang.org/x/sys/unix"
 	"golang.org/x/time/rate"
 )
 
@@ -42,7 +39,7 @@ func keepFromOtherSites(h http.Handler) http.Handler {
 func startHTTP(l net.Listener, h http.Handler, log *slog.Logger, serve func(*http.Server) error) (stop func()) {
 	conns := &connections{limit: maxConnections()}
 	srv := &http.Server{
-		Handler:           h,
+		Handler:           limitBody(h),
 		ReadHeaderTimeout: 5 * time.Second,
 		ReadTimeout:       10 * time.Second,
 		WriteTimeout:      30 * time.Second,
@@ -165,108 +162,4 @@ func (n *Node) checkReady() error {
 		}
 	}
 	return nil
-}
-
-// maxConnections returns the limit of each of up to four HTTP servers: 256, and at most an eighth of the
-// file descriptors. Alerting, DNS, the mesh and the databases need the rest.
-func maxConnections() int {
-	var limit unix.Rlimit
-	if err := unix.Getrlimit(unix.RLIMIT_NOFILE, &limit); err != nil {
-		return 256
-	}
-	return int(min(256, limit.Cur/8))
-}
-
-// connections limits the connections of an HTTP server. At the limit, a new connection evicts the
-// one that has been idle longest, so an attacker cannot lock others out by holding connections. If all
-// are busy, it waits for their graces, so that a crowd queues and does not cut itself off.
-type connections struct {
-	limit   int
-	cancels sync.Map // from each net.Conn to the context.CancelFunc of its requests
-
-	mu   sync.Mutex
-	open []connection // longest unchanged first
-}
-
-type connection struct {
-	net.Conn
-	spared time.Time // it is not evicted before
-}
-
-// graces are how long a connection may take to send its first request, and to get an answer, without being evicted.
-var graces = map[http.ConnState]time.Duration{http.StateNew: 250 * time.Millisecond, http.StateActive: 3 * time.Second}
-
-// proxyGrace replaces both graces on loopback. A busy proxy opens many connections before it writes to the first.
-const proxyGrace = 5 * time.Second
-
-func graceOf(conn net.Conn, state http.ConnState) time.Duration {
-	if peer, ok := conn.RemoteAddr().(*net.TCPAddr); ok && peer.IP.IsLoopback() && state != http.StateIdle {
-		return proxyGrace
-	}
-	return graces[state]
-}
-
-// newContext is the server's ConnContext hook. The server does not notice that a client has gone if that has sent more
-// than was read. Its requests therefore end with the eviction, or any number of them could wait for their turns.
-func (c *connections) newContext(ctx context.Context, conn net.Conn) context.Context {
-	ctx, cancel := context.WithCancel(ctx)
-	c.cancels.Store(conn, cancel)
-	return ctx
-}
-
-func (c *connections) cancelRequests(conn net.Conn) {
-	if cancel, ok := c.cancels.LoadAndDelete(conn); ok {
-		cancel.(context.CancelFunc)()
-	}
-}
-
-// trackState is the server's ConnState hook. The server accepts no further connection while it waits for a new one.
-func (c *connections) trackState(conn net.Conn, state http.ConnState) {
-	for state == http.StateNew && !c.makeRoom() {
-		time.Sleep(time.Millisecond)
-	}
-
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if i := slices.IndexFunc(c.open, func(o connection) bool { return o.Conn == conn }); i >= 0 {
-		c.open = slices.Delete(c.open, i, i+1)
-	} else if state != http.StateNew {
-		return // already evicted
-	}
-	if state == http.StateClosed || state == http.StateHijacked {
-		c.cancelRequests(conn)
-	} else {
-		c.open = append(c.open, connection{conn, time.Now().Add(graceOf(conn, state))})
-	}
-}
-
-// makeRoom reports whether there is room for one more connection. It evicts one if it must and may.
-func (c *connections) makeRoom() bool {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if len(c.open) < c.limit {
-		return true
-	}
-
-	now := time.Now()
-	i := slices.IndexFunc(c.open, func(o connection) bool { return !now.Before(o.spared) })
-	if i >= 0 {
-		c.open[i].Close()
-		c.cancelRequests(c.open[i].Conn)
-		c.open = slices.Delete(c.open, i, i+1)
-	}
-	return i >= 0
-}
-
-// awaitNone blocks until all connections have ended, but no longer than timeout.
-func (c *connections) awaitNone(timeout time.Duration) {
-	for began := time.Now(); c.count() > 0 && time.Since(began) < timeout; {
-		time.Sleep(10 * time.Millisecond)
-	}
-}
-
-func (c *connections) count() int {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return len(c.open)
 }

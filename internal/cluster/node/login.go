@@ -57,7 +57,7 @@ func (f LoginFile) StartHTTP(
 		// The server calls BaseContext once in between, before it accepts a connection.
 		srv.BaseContext = func(net.Listener) context.Context {
 			checked := &loginHandler{file: f, toolkit: srv.Handler, guard: login.NewGuard(log), serve: serve}
-			srv.Handler = keepFromOtherSites(checked)
+			srv.Handler = limitBody(keepFromOtherSites(checked))
 			return context.Background()
 		}
 		return web.Serve(l, srv, &web.FlagConfig{WebConfigFile: new(string(f))}, log)
