@@ -30,7 +30,7 @@ func NewIncidentReport(r api.Report) Document {
 	if cause := wording.IncidentCause(r, clock); len(cause) > 0 {
 		d.Summary = append(d.Summary, Section{Title: "Who was responsible", List: cause})
 	}
-	if chart, ok := backlogSection(r); ok {
+	if chart, ok := backlogSection(r); ok && !in.IsOutvoted() {
 		d.Summary = append(d.Summary, chart)
 	}
 	d.Summary = append(d.Summary, monthSections(localizeRuns(r.Month))...)
@@ -140,7 +140,7 @@ func WithDomain(path, domain string) string {
 
 func incidentDetails(r api.Report) (details []Section) {
 	in := r.Incident
-	if domains := in.ShownDomains(); len(domains) > 1 {
+	if domains := in.ShownDomains(); len(domains) > 1 && !in.IsOutvoted() {
 		details = append(details, domainSection(r, domains))
 	}
 	details = append(details, failureSection(r))

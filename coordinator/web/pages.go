@@ -246,6 +246,9 @@ func (s *server) answerIncident(f frame, st api.Status, in api.Incident) answer 
 
 	v := affected[0]
 	a.Tone = stateTones[v.State]
+	if seeing := v.CountFailingRegions(); a.SeenFrom == "" && seeing > 0 && v.N > 1 { // one domain's part has no regions
+		a.SeenFrom = fmt.Sprintf("%d of %d regions", seeing, v.N)
+	}
 	isOfOneDomain := !slices.ContainsFunc(affected, func(other api.Service) bool { return other.Domain() != v.Domain() })
 	isUntried := func(s api.Service) bool { return s.State == api.NotConfirmed && s.IsAffectedBy(in) }
 	switch {

@@ -13,6 +13,8 @@ import (
 	"math/rand/v2"
 	"net/http"
 	"net/http/httptest"
+	"net/http/httputil"
+	"net/url"
 	"os/exec"
 	"strings"
 	"testing"
@@ -58,6 +60,9 @@ var scenes = map[string]scene{
 	"route":  {"pages.mjs", browserFile, "15 02:48"},
 	"domain": {"pages.mjs", pathFile, "15 02:48"},
 	"many":   {"pages.mjs", CustomersFile(12), "15 02:48"},
+
+	"customers": {"customers.mjs", `http: {public_listen: ":9312", public_url: "https://status.example.net"}` + "\n" + edited(CustomersFile(3),
+		"account: c001", "title: Harbour Dental, account: c001", "account: c002", "title: Mill Lane Bakery, account: c002"), "15 09:00"},
 
 	"readme": {"lanes.mjs", ReferenceFile, "15 07:50"},
 	"one":    {"lanes.mjs", File[:strings.Index(File, "  us-east:")], "15 09:00"},
@@ -179,13 +184,28 @@ func readInBrowser(t *testing.T, name string, s scene) {
 		if err := w.StartCluster(t.Context()); err != nil {
 			t.Fatal(err)
 		}
-		bridge.serve(scriptHandler(t, w))
+		handler := scriptHandler(t, w)
+		if name == "customers" {
+			handler = withLoginAndPublicPort(w, handler)
+		}
+		bridge.serve(handler)
 		if err := w.Close(); err != nil {
 			t.Error(err)
 		}
 		time.Sleep(2 * time.Minute) // the last timers run out
 	})
 	wait()
+}
+
+// withLoginAndPublicPort serves the pages as if ann had logged in, and the public port below /port/.
+func withLoginAndPublicPort(w *World, pages http.Handler) http.Handler {
+	port := httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: w.Hosts[pageRegion].Name + ":9312"})
+	port.Transport = &http.Transport{DialContext: w.Network.Dial("reader.test"), DisableKeepAlives: true}
+
+	mux := http.NewServeMux()
+	mux.Handle("/port/", http.StripPrefix("/port", port))
+	mux.HandleFunc("/", func(rw http.ResponseWriter, r *http.Request) { pages.ServeHTTP(rw, web.WithUser(r, "ann")) })
+	return mux
 }
 
 // scriptHandler serves the first coordinator's pages, and the script's commands under /test/.
@@ -204,15 +224,17 @@ func scriptHandler(t *testing.T, w *World) http.Handler {
 			first.Coordinator.Days([]string{CustomerDomain(1) + "-inbound"}) // a real host has measured each day as it ended
 			return nil
 		},
-		"hold-acme": func(string) error { w.Gateway.Set(mailsim.Hold, listBehindAcme()...); return nil },
-		"mend-acme": func(string) error { w.Gateway.Set(mailsim.Normal, listBehindAcme()...); return nil },
-		"hold-one":  func(address string) error { w.Tenant.Set(mailsim.Hold, address); return nil },
-		"isolate":   func(region string) error { w.Hosts[region].SetDown(true); return nil },
-		"wait":      func(s string) error { d, err := time.ParseDuration(s); time.Sleep(d); return err },
-		"until":     sleepUntil,
-		"mode":      func(s string) error { m, err := mailsim.ParseMode(s); w.Outside1.Set(m); return err },
-		"delay-one": func(s string) error { return delayOneMessage(w, s) },
-		"tenant":    func(s string) error { m, err := mailsim.ParseMode(s); w.Tenant.Set(m, mailsim.Out); return err },
+		"hold-acme":    func(string) error { w.Gateway.Set(mailsim.Hold, listBehindAcme()...); return nil },
+		"mend-acme":    func(string) error { w.Gateway.Set(mailsim.Normal, listBehindAcme()...); return nil },
+		"hold-one":     func(address string) error { w.Tenant.Set(mailsim.Hold, address); return nil },
+		"hold-inbound": func(string) error { w.Gateway.Set(mailsim.Hold, mailsim.In); return nil },
+		"cut":          func(s string) error { w.CutFromTenant(CutRegion, s == "true"); return nil },
+		"isolate":      func(region string) error { w.Hosts[region].SetDown(true); return nil },
+		"wait":         func(s string) error { d, err := time.ParseDuration(s); time.Sleep(d); return err },
+		"until":        sleepUntil,
+		"mode":         func(s string) error { m, err := mailsim.ParseMode(s); w.Outside1.Set(m); return err },
+		"delay-one":    func(s string) error { return delayOneMessage(w, s) },
+		"tenant":       func(s string) error { m, err := mailsim.ParseMode(s); w.Tenant.Set(m, mailsim.Out); return err },
 		"drain": func(s string) error {
 			d, err := time.ParseDuration(s)
 			w.Gateway.Drain(mailsim.OldestFirst(d))
