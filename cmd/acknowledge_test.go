@@ -7,6 +7,7 @@ import (
 	"net/http/httptest"
 	"strings"
 	"testing"
+	"time"
 
 	"mailquorum/internal/api"
 	"mailquorum/internal/wording"
@@ -36,4 +37,40 @@ func TestAcknowledgeNamesThePagersThatItDoesNotReach(t *testing.T) {
 			t.Errorf("got the exit code %d and %q, want %q", code, &out, want)
 		}
 	}
+}
+
+func TestAcknowledgeFindsTheAlert(t *testing.T) {
+	alerted := time.Now()
+	status := api.Status{
+		Services: []api.Service{{Name: "a"}, {Name: "b"}, {Name: "inferred", Incident: "delivery/acme/1"}},
+		Incidents: []api.Incident{
+			{ID: "delivery/acme/1", Services: []string{"a"}, Alerted: alerted},
+			{ID: "route/acme/1", Services: []string{"a"}},
+			{ID: "delivery/zenith/1", Services: []string{"b"}, Alerted: alerted},
+		},
+	}
+	coordinator := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.Method == http.MethodGet {
+			json.NewEncoder(w).Encode(status)
+		}
+		io.Copy(w, r.Body)
+	}))
+	defer coordinator.Close()
+	t.Setenv("MAILQUORUM_TOKEN", "0123456789abcdef0123456789abcdef")
+	want := func(name, text string) {
+		t.Helper()
+		var out buffer
+		run(t.Context(), strings.Fields("incidents acknowledge --url "+coordinator.URL+" "+name), &out, &out)
+		if !strings.Contains(out.String(), text) {
+			t.Errorf("acknowledge %s prints %q, want %q", name, &out, text)
+		}
+	}
+
+	want("", "several alerts are open")
+	want("a", "the alert for delivery/acme/1")
+	want("inferred", "the alert for delivery/acme/1")
+	want("b", "the alert for delivery/zenith/1")
+	want("c", "is not monitored")
+	status.Incidents = status.Incidents[1:]
+	want("", "the alert for delivery/zenith/1")
 }

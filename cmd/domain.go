@@ -7,6 +7,7 @@ import (
 	"io"
 	"io/fs"
 	"os"
+	"path"
 	"slices"
 	"strings"
 	"time"
@@ -21,9 +22,10 @@ import (
 
 func newDomainAdd() *cobra.Command {
 	var o wizard.DomainAdd
+	var list string
 	cmd := &cobra.Command{
-		Use:   "add [DOMAIN]",
-		Short: "Add another domain to the configuration",
+		Use:   "add [DOMAIN...]",
+		Short: "Add one or more domains to the configuration",
 		Long: `Asks for a test mailbox in the domain, looks up its gateway and provider in the DNS, and
 sends test messages. It offers the servers of an existing domain, with their CA, and uses
 the same outside accounts as most of the existing domains. The command then adds the
@@ -38,11 +40,21 @@ in the file. If the domain is already in the file, it changes nothing and exits 
 For Microsoft 365 it first prints the PowerShell commands that create a shared mailbox
 and restrict the application to it. If the file already has an application with a
 certificate, the new tenant uses that application and shares its secret. With
---powershell it prints only those commands, so that they can be run ahead of time.`,
+--powershell it prints only those commands, so that they can be run ahead of time.
+
+With several domains, or with --from, it asks no questions and tries four at a time. It
+adds each that works, lists the others with their reasons, and then exits 1. Run it again
+to try only those. In the flags, {domain} stands for each domain's name.`,
 		Example: `  mailquorum domain add example.org --powershell >example.org.ps1
-  mailquorum domain add example.org --provider microsoft`,
-		Args: args(cobra.MaximumNArgs(1)),
+  mailquorum domain add example.org --provider microsoft
+  mailquorum domain add --from customers.csv --provider microsoft
+  mailquorum domain add a.example b.example --user 'canary@{domain}' --password 'file:passwords/{domain}'`,
+		Args: args(cobra.ArbitraryArgs),
 		RunE: func(cmd *cobra.Command, names []string) error {
+			if len(names) > 1 || list != "" {
+				return addDomains(cmd, o, names, list)
+			}
+
 			domain, err := domainArgument(names)
 			if err != nil {
 				return err
@@ -52,14 +64,46 @@ certificate, the new tenant uses that application and shares its secret. With
 	}
 
 	o.AddFlags(cmd)
+	cmd.Flags().StringVar(&list, "from", "", "add the domains of this `FILE`, which has one in each row, and perhaps its title, as CSV")
 	configFlag(cmd, &o.File)
 	durationFlag(cmd, &o.Deadline, "deadline", time.Minute, "how long to wait for a test message")
 	return cmd
 }
 
+// addDomains adds the named domains, and those of a file, which may be "".
+func addDomains(cmd *cobra.Command, o wizard.DomainAdd, names []string, file string) (err error) {
+	var all []wizard.Candidate
+	var faults []string
+	if file != "" {
+		if all, faults, err = readDomainFile(file); err != nil {
+			return err
+		}
+	}
+	for _, name := range names {
+		domain, err := domainArgument([]string{name})
+		if err != nil {
+			return err
+		}
+		if !slices.ContainsFunc(all, func(c wizard.Candidate) bool { return c.Domain == domain }) {
+			all = append(all, wizard.Candidate{Domain: domain})
+		}
+	}
+
+	failures, err := o.RunMany(newConsole(cmd), all, newConsole)
+	if failures = append(faults, failures...); err != nil || len(failures) == 0 {
+		return err
+	}
+
+	text := "\nNot added:\n\n  " + strings.Join(failures, "\n  ") + "\n\nFix that, and run the same command again.\n"
+	return cmp.Or(writePrintable(cmd.OutOrStdout(), text), failUnless(false))
+}
+
 // domainArgument returns the domain that is a command's only argument, or "" if it has none.
 func domainArgument(names []string) (string, error) {
 	domain := parseDomain(cmp.Or(names...))
+	if extension := path.Ext(domain); extension == ".csv" || extension == ".tsv" || extension == ".txt" || extension == ".xlsx" {
+		return "", usageErrorf("%q is not a domain: to add the domains of a file, give it with --from", names[0])
+	}
 	if len(names) > 0 && (domain == "" || strings.Contains(names[0], "@")) {
 		return "", usageErrorf("%q is not a domain: expected the part after the @ of its addresses, such as example.org",
 			names[0])

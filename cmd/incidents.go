@@ -3,6 +3,7 @@ package cmd
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -22,6 +23,7 @@ import (
 func newIncidents() *cobra.Command {
 	var c client
 	var output string
+	var filter incidentFilter
 	list := &cobra.Command{
 		Use:     "incidents",
 		Aliases: []string{"incident"},
@@ -34,16 +36,24 @@ func newIncidents() *cobra.Command {
 			return nil
 		},
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			var all []api.Incident
-			raw, err := c.get(cmd.Context(), "api/v1/incidents", &all)
-			if err != nil {
-				return err
-			}
-
 			var status api.Status
 			if _, err := c.get(cmd.Context(), "api/v1/status", &status); err != nil {
 				return err
 			}
+
+			var all []api.Incident
+			var raw []byte
+			var err error
+			if filter == (incidentFilter{}) {
+				raw, err = c.get(cmd.Context(), "api/v1/incidents", &all)
+			} else if all, err = filter.apply(cmd.Context(), c, status); err == nil {
+				raw, err = json.MarshalIndent(all, "", "  ")
+				raw = append(raw, '\n')
+			}
+			if err != nil {
+				return err
+			}
+
 			for i, in := range all {
 				all[i] = status.WithRecovery(in)
 			}
@@ -57,6 +67,7 @@ func newIncidents() *cobra.Command {
 	}
 
 	addQueryFlags(list, &c, &output)
+	filter.addFlags(list)
 	list.AddCommand(newIncidentsShow(), newIncidentsAcknowledge(), newIncidentsNote(),
 		newIncidentsResponsible(), newIncidentsFalseAlarm())
 	return list

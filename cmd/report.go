@@ -131,7 +131,8 @@ func newReportSLA() *cobra.Command {
 		Long: `Writes the uptime, the share of test messages delivered, whether each provider met
 its SLA target, and which credit may be due. Without a domain, it has one row for
 each. With a domain, it has nothing of another: the first printed page of the HTML
-is for a manager, and the details follow.
+is for a manager, and the details follow. The CSV has a row for each month, domain
+and direction, and after it one for each provider, with what that is charged.
 
 Each minute is judged by the configuration of its time, so all coordinators give
 the same figures, today and in a year.`,
@@ -161,12 +162,15 @@ the same figures, today and in a year.`,
 				fmt.Fprintf(cmd.ErrOrStderr(), "This is the report for last month. For the present one, add --month %s.\n",
 					now.Format("2006-01"))
 			}
+			if format == "csv" {
+				return report.WriteSLAAsCSV(cmd.OutOrStdout(), all)
+			}
 			return writeReport(cmd.OutOrStdout(), format, raw, report.NewSLAReport(period, all))
 		},
 	}
 
 	c.addFlags(cmd, time.Minute)
-	formatFlag(cmd, &format, "markdown", "html", "json")
+	formatFlag(cmd, &format, "markdown", "html", "json", "csv")
 	cmd.Flags().StringVar(&month, "month", "", "`MONTH` such as 2026-11; default: last month")
 	cmd.Flags().StringVar(&quarter, "quarter", "", "`QUARTER` such as 2026-Q4")
 	cmd.Flags().StringVar(&year, "year", "", "`YEAR` such as 2026")

@@ -146,7 +146,7 @@ an alert. A real outage sends one alert, with the evidence attached.
 		newInit(),
 		newRun(),
 		newApply(),
-		newGroup("domain", "Add or remove a domain", newDomainAdd(), newDomainRemove()),
+		newGroup("domain", "Add, list or remove domains", newDomainAdd(), newDomainList(), newDomainRemove()),
 		newGroup("region", "Invite and list regions", newRegionAdd(), newRegionList()),
 		newJoin(),
 		newLogin())

@@ -41,6 +41,20 @@ func EditFile(h Host) (*Sketch, error) {
 	return &Sketch{Host: h, files: Overlay{}, original: string(original)}, err
 }
 
+// Restart returns an empty sketch that adds to the same text as s.
+func (s *Sketch) Restart() *Sketch {
+	return &Sketch{Host: s.Host, files: Overlay{}, original: s.original}
+}
+
+// Reopen lets the sketch add to the host's file as it is now, instead of as EditFile found it.
+func (s *Sketch) Reopen() error {
+	now, err := EditFile(s.Host)
+	if err == nil {
+		s.original = now.original
+	}
+	return err
+}
+
 // AddAccount adds an account.
 func (s *Sketch) AddAccount(name string, fields Fields) {
 	s.accounts = append(s.accounts, entry{name, fields})
@@ -72,7 +86,7 @@ func (s *Sketch) SetDomain(name string, d config.Domain) {
 		NewFields("account", d.Account),
 		NewList("mailboxes", d.Mailboxes),
 		NewList("outside", d.Outside),
-		NewFields("gateway", d.Gateway, "bypass", d.Bypass),
+		NewFields("gateway", d.Gateway, "bypass", d.Bypass, "title", d.Title),
 	)}
 }
 

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"io"
 	"maps"
 	"slices"
 	"strings"
@@ -22,6 +23,9 @@ type DomainAdd struct {
 	outside    []string
 	mailboxes  []string
 	powerShell bool
+	title      string
+
+	accountName string // "": it is named after the domain
 }
 
 // errDone ends the questions of domain add when nothing is left to do.
@@ -34,12 +38,16 @@ func (o *DomainAdd) AddFlags(cmd *cobra.Command) {
 		"`NAMES` of the file's outside accounts to use, with commas, or none; default: those of most domains")
 	cmd.Flags().StringSliceVar(&o.mailboxes, "mailboxes", nil,
 		"`ADDRESSES` of additional shared mailboxes for the same application to read, with commas")
+	cmd.Flags().StringVar(&o.title, "title", "", "the `TEXT` that pages show for the domain, such as its company's name")
 	cmd.Flags().BoolVar(&o.powerShell, "powershell", false, "only print the commands for Microsoft 365")
 }
 
 // Run adds a domain to the configuration file. If domain is "", it is that of the mailbox which the user names. After
 // an error, nothing has been written.
 func (o DomainAdd) Run(cmd *Console, domain string) error {
+	if domain != "" {
+		o = o.forDomain(Candidate{Domain: domain})
+	}
 	if err := o.add(cmd, domain); !errors.Is(err, errDone) {
 		return err
 	}
@@ -47,10 +55,30 @@ func (o DomainAdd) Run(cmd *Console, domain string) error {
 }
 
 func (o DomainAdd) add(cmd *Console, domain string) error {
-	w, err := o.newWizard(cmd)
+	w, err := o.newWizard(cmd, nil)
 	if err != nil {
 		return err
 	}
+	if err := o.try(w, domain); err != nil {
+		return err
+	}
+
+	if err := w.finish(); err != nil || o.dryRun {
+		return err
+	}
+	if err := w.draft.CheckPlan(w.host.State); err != nil {
+		return fmt.Errorf("nothing was written: %w", err)
+	}
+	if err := w.sketch.Write(); err != nil {
+		return err
+	}
+
+	writeDomainAdded(w)
+	return nil
+}
+
+// try takes a domain through all steps, and writes nothing.
+func (o DomainAdd) try(w *domainWizard, domain string) error {
 	outside, err := o.chooseOutside(w.former.File)
 	if err != nil {
 		return err
@@ -66,7 +94,7 @@ func (o DomainAdd) add(cmd *Console, domain string) error {
 		if err := o.checkIsNew(w, found); err != nil {
 			return "", err
 		}
-		return newAccountName(w.former.File, found), nil
+		return cmp.Or(o.accountName, newAccountName(w.former.File, found, nil)), nil
 	}
 	if domain != "" {
 		if err := o.checkIsNew(w, domain); err != nil {
@@ -79,7 +107,7 @@ func (o DomainAdd) add(cmd *Console, domain string) error {
 
 	for _, name := range outside {
 		if mailDomain(w.former.File.Accounts[name].Address) == w.name {
-			cmd.PrintErrf("Warning: %s has an address at %s, so it cannot be an outside account for that domain.\n",
+			w.cmd.PrintErrf("Warning: %s has an address at %s, so it cannot be an outside account for that domain.\n",
 				name, w.name)
 			continue
 		}
@@ -99,21 +127,11 @@ func (o DomainAdd) add(cmd *Console, domain string) error {
 		}
 	}
 
-	if err := w.finish(); err != nil || o.dryRun {
-		return err
-	}
-	if err := w.draft.CheckPlan(w.host.State); err != nil {
-		return fmt.Errorf("nothing was written: %w", err)
-	}
-	if err := w.sketch.Write(); err != nil {
-		return err
-	}
-
-	writeDomainAdded(w)
 	return nil
 }
 
-func (o DomainAdd) newWizard(cmd *Console) (w *domainWizard, err error) {
+// newWizard reads the file, unless it gets a wizard that has done so.
+func (o DomainAdd) newWizard(cmd *Console, earlier *domainWizard) (w *domainWizard, err error) {
 	if err := o.checkFlags(); err != nil {
 		return nil, err
 	}
@@ -122,7 +140,7 @@ func (o DomainAdd) newWizard(cmd *Console) (w *domainWizard, err error) {
 		return nil, usageErrorf("--mailboxes: %q is not a mail address", o.mailboxes[i])
 	}
 
-	w = &domainWizard{domainFlags: o.domainFlags, cmd: cmd}
+	w = &domainWizard{domainFlags: o.domainFlags, cmd: cmd, title: strings.TrimSpace(o.title)}
 	w.showGrant = func(grant setup.MailboxGrant) error {
 		grant.Further = o.mailboxes
 		return printGrant(cmd, grant)
@@ -139,6 +157,10 @@ func (o DomainAdd) newWizard(cmd *Console) (w *domainWizard, err error) {
 		}
 	}
 
+	if earlier != nil {
+		w.host, w.former, w.region, w.sketch = earlier.host, earlier.former, earlier.region, earlier.sketch.Restart()
+		return w, nil
+	}
 	if w.host, err = setup.OpenLocalHost(o.File); err != nil {
 		return nil, err
 	}
@@ -214,10 +236,10 @@ func suggestMailbox(f *config.File, domain string) string {
 	return local + "@" + domain
 }
 
-// newAccountName returns a name after the domain that no account or destination has.
-func newAccountName(f *config.File, domain string) string {
+// newAccountName returns a name after the domain that no account or destination has, and that is not taken.
+func newAccountName(f *config.File, domain string, isTaken map[string]bool) string {
 	name := config.NameFrom(domain)
-	for i := 2; f.Accounts[name] != nil || f.Destinations[name] != nil; i++ {
+	for i := 2; f.Accounts[name] != nil || f.Destinations[name] != nil || isTaken[name]; i++ {
 		name = fmt.Sprint(config.NameFrom(domain[:min(len(domain), 27)]), "-", i)
 	}
 	return name
@@ -230,19 +252,23 @@ func writeDomainAdded(w *domainWizard) {
 		fmt.Fprintln(out, gap)
 	}
 
-	for _, warning := range w.draft.Warnings {
-		if !slices.ContainsFunc(w.former.Warnings, func(p config.Problem) bool { return p.Text == warning.Text }) {
-			fmt.Fprintf(out, "Warning: %s.\n", warning.Text)
-		}
-	}
-
-	if list := w.draft.File.DescribePublicList(); list != "" {
-		fmt.Fprintln(out, list)
-	}
+	writeNewFindings(out, w.former, w.draft)
 
 	account := w.draft.File.Accounts[w.domain.Account]
 	if account.OAuth != nil && account.OAuth.Method == config.WithBrowser && !w.draft.File.IsAlone() {
 		fmt.Fprintf(out, "Each other host needs its own sign-in: mailquorum login %s\n", w.domain.Account)
 	}
 	fmt.Fprintf(out, "Add more domains if you like, and then deploy the configuration:\n\n  %s\n", w.host.Command("apply"))
+}
+
+// writeNewFindings writes the warnings that a file has gained, and what its public view shows of several domains.
+func writeNewFindings(out io.Writer, before, after *setup.Draft) {
+	for _, warning := range after.Warnings {
+		if !slices.ContainsFunc(before.Warnings, func(p config.Problem) bool { return p.Text == warning.Text }) {
+			fmt.Fprintf(out, "Warning: %s.\n", warning.Text)
+		}
+	}
+	if list := after.File.DescribePublicList(); list != "" {
+		fmt.Fprintln(out, list)
+	}
 }

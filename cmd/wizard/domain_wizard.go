@@ -63,6 +63,7 @@ type domainWizard struct {
 	showGrant func(setup.MailboxGrant) error
 
 	name   string
+	title  string
 	domain config.Domain // with the steps so far
 	survey providers.Domain
 	draft  *setup.Draft // of the last step that was tried
@@ -181,7 +182,7 @@ func (w *domainWizard) addMailbox(earlier AccountFlags, nameFor func(domain stri
 
 		w.asked = FlagAccount{Name: a.name}
 		w.name = a.flags.domain()
-		w.domain = config.Domain{Account: a.name}
+		w.domain = config.Domain{Account: a.name, Audience: config.Audience{Title: w.title}}
 		if err := w.findGateway(); err != nil {
 			return err
 		}
@@ -420,6 +421,18 @@ func (w *domainWizard) finish() error {
 		return err
 	}
 
+	return w.checkConflict()
+}
+
+// check is finish without any output.
+func (w *domainWizard) check() error {
+	if err := w.read(); err != nil {
+		return err
+	}
+	return w.checkConflict()
+}
+
+func (w *domainWizard) checkConflict() error {
 	if path := w.sketch.FindConflict(); path != "" {
 		return fmt.Errorf("%s exists with other content: move it away first", path)
 	}
