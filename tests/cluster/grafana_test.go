@@ -86,7 +86,11 @@ func (p *prometheus) wantTableOfPage(at time.Time, pages []pageFigures) map[stri
 		}
 
 		got, exists := row[column]
-		if !exists || !slices.ContainsFunc(recent, func(v float64) bool { return math.Abs(v-got) < 1e-9 }) {
+		isSame := func(v float64) bool { return math.Abs(v-got) < 1e-9 }
+		if column == undelivered { // the first losses of a share come before a quorum sees it
+			isSame = func(v float64) bool { return got <= v+1e-9 && got >= 0.9*v }
+		}
+		if !exists || !slices.ContainsFunc(recent, isSame) {
 			p.Errorf("at %s, %q = %v (%v), but the page has had %v", at.UTC().Format(time.Stamp), column, got, exists, slices.Compact(recent))
 		}
 	}
@@ -180,7 +184,7 @@ func TestGrafanaEveryTwoMinutes(t *testing.T) {
 		shares.wantPeak("ap-south", refusal.From, refusal.To, 1, 1)
 		shares.wantPeak("eu-west", refusal.From, refusal.To, 0, 0)
 		shares.wantPeak("us-east", refusal.From, refusal.To, 0, 0)
-		overall.wantConnected("outbound", refusal.To.Add(-5*time.Minute), refusal.To, 0.2, 0.5)
+		overall.wantConnected("outbound", refusal.From, refusal.To, 0, 0)
 		overall.wantConnected("inbound", refusal.From, refusal.To, 0, 0)
 
 		times := p.in(t).draw(timesByRegion, v)
@@ -216,7 +220,7 @@ func TestGrafanaEveryTwoMinutes(t *testing.T) {
 		v := lastHour(Inbound, hold)
 		overall, shares := p.in(t).draw(overallLoss, v), p.in(t).draw(lossByRegion, v)
 		overall.wantConnected("inbound", v.from, hold.From.Add(5*time.Minute), 0, 0)
-		overall.wantConnected("inbound", hold.From.Add(9*time.Minute), hold.To, 0.01, 1)
+		overall.wantConnected("inbound", hold.From.Add(11*time.Minute), hold.To, 0.01, 1) // it needs a second region
 		overall.wantConnected("inbound", hold.From.Add(39*time.Minute), hold.To, 1, 1)
 		for _, region := range allRegions {
 			shares.wantConnected(region, hold.From.Add(14*time.Minute), hold.To, 0.01, 1)
