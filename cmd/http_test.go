@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"net/http/httptest"
 	"slices"
 	"strings"
 	"sync"
@@ -212,4 +213,25 @@ func TestConfigCheckWarnsOfALoginWithoutTLS(t *testing.T) {
 	h.writeUsers("")
 	h.edit("':9311'", "'127.0.0.1:9311'")
 	wantWarnings()
+}
+
+func TestAYearsReportIsReadMonthByMonth(t *testing.T) {
+	var asked []string
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		month, isSLA := strings.CutPrefix(r.URL.Path, "/api/v1/sla/")
+		if !isSLA {
+			io.WriteString(w, `{"now": "2026-03-05T00:00:00Z"}`)
+			return
+		}
+		asked = append(asked, month)
+		io.WriteString(w, `[{"service": "in-`+month+`"}]`)
+	}))
+	defer server.Close()
+
+	var out strings.Builder
+	code := run(t.Context(), strings.Fields("report sla --year 2026 -o json --url "+server.URL), &out, &out)
+	if want := []string{"2026-01", "2026-02", "2026-03"}; code != exitOK || !slices.Equal(asked, want) ||
+		strings.Count(out.String(), `"service": "in-`) != len(want) {
+		t.Errorf("exit code %d after asking for %q, want the accounts of %q:\n%s", code, asked, want, &out)
+	}
 }

@@ -149,9 +149,7 @@ the same figures, today and in a year.`,
 				return err
 			}
 
-			path := report.WithDomain("api/v1/sla/"+period.String(), cmp.Or(domain...))
-			var all []api.SLA
-			raw, err := c.get(cmd.Context(), path, &all)
+			answer, err := c.readSLA(cmd.Context(), period, cmp.Or(domain...), now)
 			if errors.Is(err, errNotFound) && len(domain) > 0 {
 				return usageErrorf("no domain or route %q was ever monitored: `mailquorum status` lists them", domain[0])
 			}
@@ -162,10 +160,7 @@ the same figures, today and in a year.`,
 				fmt.Fprintf(cmd.ErrOrStderr(), "This is the report for last month. For the present one, add --month %s.\n",
 					now.Format("2006-01"))
 			}
-			if format == "csv" {
-				return report.WriteSLAAsCSV(cmd.OutOrStdout(), all)
-			}
-			return writeReport(cmd.OutOrStdout(), format, raw, report.NewSLAReport(period, all))
+			return answer.write(cmd.OutOrStdout(), format, period)
 		},
 	}
 

@@ -5,6 +5,8 @@
 //	syncer       sync.go      copies the past from the other coordinators
 //	             repair.go    finds damage in the history, and fills a new one
 //
+// measure.go measures the past days in the background, so that reports find their spans.
+//
 // Nothing here decides or alerts, so a history that is slow or gone delays no alert.
 package records
 
@@ -73,6 +75,7 @@ func (rs *Records) Run(ctx context.Context) {
 	wg.Go(func() { rs.runRecounts(ctx, rs.isLoading.Load) })
 	wg.Go(func() { rs.syncer.run(ctx) })
 	wg.Go(func() { rs.runChecks(ctx) })
+	wg.Go(func() { rs.runMeasuring(ctx) })
 	wg.Wait()
 }
 

@@ -36,7 +36,6 @@ func (s *syncer) replaceDamaged() error {
 	s.mu.Unlock()
 
 	s.isLoading.Store(true)
-	s.measuredOn = time.Time{}
 	return s.History.ReopenIfLost()
 }
 

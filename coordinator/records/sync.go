@@ -44,9 +44,7 @@ type syncer struct {
 	*Config
 	changed func(since time.Time) // figures from then on may have changed
 
-	// Only run uses these two.
-	measuredOn time.Time // the day on which it last measured the past
-	remarks    int       // how many the store had when they were last entered into the history
+	remarks int // how many the store had when they were last entered into the history; only run uses it
 
 	running func() terms.Terms
 
@@ -81,7 +79,7 @@ func (s *syncer) run(ctx context.Context) {
 		}
 		if err == nil && isRound {
 			nextRound = now.Add(CompareIntervals * interval)
-			err = errors.Join(s.updateSpare(ctx, now), s.Prune(ctx, now), s.measurePastDays(ctx, now))
+			err = errors.Join(s.updateSpare(ctx, now), s.Prune(ctx, now))
 		}
 
 		if err != nil && !hasFailed && ctx.Err() == nil {
@@ -124,11 +122,7 @@ func (s *syncer) compareAll(ctx context.Context, now time.Time, isRound bool) er
 
 // Load compares store and history. The first time, it fills the history from this host's other files too.
 func (s *syncer) Load(ctx context.Context, now time.Time) error {
-	s.mu.Lock()
-	isLoaded := s.isLoaded
-	s.mu.Unlock()
-
-	if !isLoaded {
+	if !s.hasLoaded() {
 		s.isLoading.Store(true)
 		defer s.changed(now) // the incidents are not counted meanwhile
 		defer s.isLoading.Store(false)
@@ -145,6 +139,12 @@ func (s *syncer) Load(ctx context.Context, now time.Time) error {
 	defer s.mu.Unlock()
 	s.isLoaded = true
 	return nil
+}
+
+func (s *syncer) hasLoaded() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.isLoaded
 }
 
 // lastCompared returns when the history was compared with a coordinator, or zero if it has been away since.
@@ -438,24 +438,6 @@ func (s *syncer) PastDomains() (names []string, since time.Time) {
 		return names, s.Started
 	}
 	return names, s.Terms()[0].From
-}
-
-// measurePastDays has the spans of the last days saved, once a day, so that no report has to measure a year at once.
-func (s *syncer) measurePastDays(ctx context.Context, now time.Time) error {
-	today := now.Truncate(roster.Day)
-	if today.Equal(s.measuredOn) {
-		return nil
-	}
-
-	meter := s.newMeter(s.Terms(), now)
-	for _, service := range s.Node.Roster.Services {
-		if _, err := meter.Measure(service.Name, today.Add(-history.ResolvedAfter-2*roster.Day),
-			today.Add(-roster.Day)); err != nil || ctx.Err() != nil {
-			return err
-		}
-	}
-	s.measuredOn = today
-	return nil
 }
 
 // Prune deletes old canaries, except those of incidents.

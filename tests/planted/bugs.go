@@ -198,9 +198,9 @@ var otherBugs = []bug{
 	},
 	{
 		name:     "wiring: the SLA ignores a service's maintenance",
-		file:     "coordinator/records/terms/month.go",
-		old:      `r.Covers(e.service)`,
-		new:      `r.Covers("")`,
+		file:     "coordinator/records/terms/maintenance.go",
+		old:      `r.Excuses(e.service, provider)`,
+		new:      `r.Excuses("", provider)`,
 		packages: "./coordinator",
 		run:      "^TestTheSLACountsMaintenanceApart$",
 	},
