@@ -59,7 +59,6 @@ func (p *Pipeline) send(ctx context.Context, d *delivery, m message) {
 	m.event.MayHaveArrived = len(p.ledger.listUnconfirmed(time.Now(), d)) > 0
 	if d.isForAudience {
 		p.batch.count++
-		p.hasSentToAudience = true
 	}
 	p.sending[d.alert()] = true
 

@@ -134,10 +134,10 @@ func (p *Pipeline) followAudiences(now time.Time) (jobs []*job) {
 		return nil
 	}
 
-	if !now.Before(p.nextFollow) {
+	isTooSoon := now.Before(p.nextFollow)
+	if !isTooSoon {
 		before := p.followers
 		p.followers, p.nextFollow = map[AlertAt]*follower{}, now.Add(followSlots*p.timing.Rank)
-		p.hasSentToAudience = false
 		for _, trigger := range p.listOpenTriggers() {
 			for _, name := range p.cfg.Store.ListDestinations(trigger.Alert) {
 				if to := p.byName[name]; to != nil && p.reaches[name].wide != nil {
@@ -147,7 +147,7 @@ func (p *Pipeline) followAudiences(now time.Time) (jobs []*job) {
 			}
 		}
 	}
-	if len(p.followers) > 0 || p.hasSentToAudience {
+	if len(p.followers) > 0 || isTooSoon { // this scan may be for the first receipt of an alert
 		p.isDue(now, p.nextFollow)
 	}
 
