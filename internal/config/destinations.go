@@ -16,6 +16,7 @@ import (
 // Destination receives notifications. A new destination is notified of the incidents that are already open. If you
 // remove a destination from alerts only, its open alerts are still resolved. That also holds if you delete or
 // replace a pagerduty, alertmanager or webhook. `mailquorum status` lists any alert that can no longer be resolved.
+// A destination that the top-level alerts do not list hears only of the domains and routes whose alerts do.
 type Destination struct {
 	// Type is one of these. pagerduty: its secret is the integration key of the Events API v2; the optional
 	// NAME.webhook verifies acknowledgements that PagerDuty posts to /hooks/NAME. slack (also Mattermost, Rocket.Chat,
@@ -49,7 +50,7 @@ type Destination struct {
 	MergesByKey bool `yaml:"merges_by_key,omitempty"`
 
 	// Fallback names the destination that gets an alert if this one rejects it permanently, or
-	// accepts nothing for 60s. Default: none.
+	// accepts nothing for 60s. It then hears of the same domains as this one. Default: none.
 	Fallback string `yaml:"fallback,omitempty"`
 }
 

@@ -57,7 +57,7 @@ type File struct {
 	// `mailquorum config check` prints. Default: none.
 	Providers map[string]*Provider `yaml:"providers,omitempty"`
 
-	// Destinations receive notifications, at most 16. Default: none, so nobody is alerted.
+	// Destinations receive notifications, at most 1000. Default: none, so nobody is alerted.
 	Destinations map[string]*Destination `yaml:"destinations,omitempty"`
 
 	// Alerts say which destinations get alerts, and which get tickets. Required if there are several destinations. A

@@ -37,6 +37,9 @@ var deskKinds = map[string]string{
 	"mail":   "{type: mail, to: spare@outside-1.test}",
 }
 
+// withoutNumber returns the kind of one of several like desks, such as chat2.
+func withoutNumber(kind string) string { return strings.TrimRight(kind, "0123456789") }
+
 func deskOf(customer int, kind string) string { return Customer(customer) + "-" + kind }
 
 // withDesks gives a customer of a CustomersFile some desks. The provider's own pager and room still hear of it.
@@ -45,7 +48,7 @@ func withDesks(file string, customer int, kinds ...string) string {
 	for _, kind := range kinds {
 		name := deskOf(customer, kind)
 		names += ", " + name
-		lines += fmt.Sprintf("  %s: %s\n", name, strings.ReplaceAll(deskKinds[kind], "%s", name))
+		lines += fmt.Sprintf("  %s: %s\n", name, strings.ReplaceAll(deskKinds[withoutNumber(kind)], "%s", name))
 	}
 
 	account := "account: " + Customer(customer)
@@ -61,7 +64,7 @@ destinations:
 `)
 }
 
-var deskName = regexp.MustCompile(`c\d{3}-[a-z]+`)
+var deskName = regexp.MustCompile(`c\d{3}-[a-z]+\d*`)
 
 // openDesks serves the desks of a file, and writes it with their secrets on a host.
 func (b *bubble) openDesks(file string, h *Host) *desks {
@@ -74,7 +77,7 @@ func (b *bubble) openDesks(file string, h *Host) *desks {
 func (b *bubble) writeDesks(file string, h *Host) {
 	b.must(h.WriteConfig(file))
 	for _, name := range deskName.FindAllString(file, -1) {
-		switch _, kind, _ := strings.Cut(name, "-"); kind {
+		switch _, kind, _ := strings.Cut(name, "-"); withoutNumber(kind) {
 		case "chat", "teams", "hook":
 			b.must(h.WriteSecret(config.SecretsDir, name, secret.New("https://desk.test/"+name)))
 		case "pager":

@@ -63,6 +63,40 @@ func TestEachCustomerIsTold(t *testing.T) {
 	}
 }
 
+var manyRooms = flag.Int("rooms", 0, "have TestTheCostOfManyRooms measure so many chat rooms")
+
+// The same outage with only four domains, so that nearly all of the CPU time is that of the notifications.
+func TestTheCostOfManyRooms(t *testing.T) {
+	const n = 4
+	if *manyRooms == 0 {
+		t.Skip("it only measures, and needs -rooms")
+	}
+
+	kinds := []string{"chat"}
+	for len(kinds) < *manyRooms/n {
+		kinds = append(kinds, fmt.Sprint("chat", len(kinds)))
+	}
+	file := manyDesksFile(n, "", 2400)
+	for i := 1; i <= n; i++ {
+		file = withDesks(file, i, kinds...)
+	}
+
+	inWorld(t, file, func(b *bubble) {
+		d := b.openDesks(file, b.Laptop)
+		b.startCluster()
+
+		defer debug.SetGCPercent(debug.SetGCPercent(100))
+		took := b.cpuTime(func() { d.playShortOutage(n, "all-hosts-live") })
+		b.Logf("%d rooms: the outage took %.1f CPU-seconds", n*len(kinds), took.Seconds())
+		for i := 1; i <= n; i++ {
+			for _, kind := range kinds {
+				d.want(deskOf(i, kind), 1, newOutage)
+				d.want(deskOf(i, kind), 1, endOfOutage)
+			}
+		}
+	})
+}
+
 func (d *desks) playShortOutage(n int, play string) {
 	d.Gateway.Set(mailsim.Hold, mailsim.In)
 	alerted := d.awaitRoomAlert()
