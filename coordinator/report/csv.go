@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"strconv"
+	"strings"
 
 	"mailquorum/internal/api"
 )
@@ -30,7 +31,7 @@ func WriteSLAAsCSV(w io.Writer, all []api.SLA) error {
 	rows := [][]string{{
 		"month", "domain", "direction", "provider", "uptime_percent", "down_minutes", "shared_minutes",
 		"degraded_minutes", "maintenance_minutes", "unknown_minutes", "target_percent", "verdict", "credit_due",
-		"test_messages", "late", "refused", "not_arrived", "lost", "incomplete",
+		"test_messages", "late", "refused", "not_arrived", "lost", "incomplete", "down_in_maintenance_minutes", "maintenance_windows",
 	}}
 	for _, a := range all {
 		m := a.Count
@@ -60,7 +61,12 @@ func slaRow(service, a api.SLA, counts []string) []string {
 	row := []string{month, service.Domain, string(service.Direction), a.Provider, uptime}
 	row = append(row, formatInts(a.Down, a.Shared, a.Degraded, a.Maintenance, a.Unknown)...)
 	row = append(append(row, target, a.Verdict, a.Due), counts...)
-	return append(row, strconv.FormatBool(service.Incomplete))
+
+	var windows []string
+	for _, w := range a.Windows {
+		windows = append(windows, w.ID)
+	}
+	return append(row, strconv.FormatBool(service.Incomplete), strconv.Itoa(a.Excused), strings.Join(windows, " "))
 }
 
 func formatInts(numbers ...int) (cells []string) {
