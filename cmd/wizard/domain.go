@@ -94,7 +94,7 @@ func (o DomainAdd) try(w *domainWizard, domain string) error {
 		if err := o.checkIsNew(w, found); err != nil {
 			return "", err
 		}
-		return cmp.Or(o.accountName, newAccountName(w.former.File, found, nil)), nil
+		return cmp.Or(o.accountName, newAccountName(w.former.File, found)), nil
 	}
 	if domain != "" {
 		if err := o.checkIsNew(w, domain); err != nil {
@@ -237,9 +237,9 @@ func suggestMailbox(f *config.File, domain string) string {
 }
 
 // newAccountName returns a name after the domain that no account or destination has, and that is not taken.
-func newAccountName(f *config.File, domain string, isTaken map[string]bool) string {
+func newAccountName(f *config.File, domain string, taken ...string) string {
 	name := config.NameFrom(domain)
-	for i := 2; f.Accounts[name] != nil || f.Destinations[name] != nil || isTaken[name]; i++ {
+	for i := 2; f.Accounts[name] != nil || f.Destinations[name] != nil || slices.Contains(taken, name); i++ {
 		name = fmt.Sprint(config.NameFrom(domain[:min(len(domain), 27)]), "-", i)
 	}
 	return name

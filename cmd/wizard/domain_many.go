@@ -102,12 +102,11 @@ func (o DomainAdd) forDomain(c Candidate) DomainAdd {
 func (b *batch) tryAll(all []Candidate) (failures []string) {
 	// The accounts get their names beforehand, since two long domains may be shortened to the same one.
 	var waiting []Candidate
-	accounts, isTaken := map[string]string{}, map[string]bool{}
+	var accounts []string
 	for _, c := range all {
 		if f := b.start.former.File; f.Domains[c.Domain] == nil {
 			waiting = append(waiting, c)
-			accounts[c.Domain] = newAccountName(f, c.Domain, isTaken)
-			isTaken[accounts[c.Domain]] = true
+			accounts = append(accounts, newAccountName(f, c.Domain, accounts...))
 		}
 	}
 	b.total = len(waiting)
@@ -119,7 +118,7 @@ func (b *batch) tryAll(all []Candidate) (failures []string) {
 		turns <- struct{}{}
 		tries.Go(func() {
 			defer func() { <-turns }()
-			reasons[i] = b.addOne(c, accounts[c.Domain])
+			reasons[i] = b.addOne(c, accounts[i])
 		})
 	}
 	tries.Wait()
