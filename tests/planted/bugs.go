@@ -111,8 +111,8 @@ var otherBugs = []bug{
 	{
 		name:     "a trigger is sent though its incident is closed",
 		file:     "coordinator/notify/pipeline.go",
-		old:      `	case Drop:`,
-		new:      `	case Drop + 100:`,
+		old:      `	case need == Drop:`,
+		new:      `	case need == Drop+100:`,
 		packages: "./coordinator/notify",
 		run:      "^TestTrigger",
 	},
