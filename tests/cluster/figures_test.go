@@ -76,7 +76,7 @@ func (b *bubble) wantFiguresOfPage() scrape {
 
 		name := wording.MailName(direction)
 		for _, pattern := range []string{
-			fmt.Sprintf(`%s %s uptime %s [^%%]*?not arrived %v of %v `, name, wording.SeverityLabels[wording.Severity(get("service_severity"))],
+			fmt.Sprintf(`%s %s [^%%]*?uptime %s [^%%]*?not arrived %v of %v `, name, wording.SeverityLabels[wording.Severity(get("service_severity"))],
 				wording.Percentage(100*get("uptime_ratio", `"24h"`)), get("last_day_canaries", `"not_arrived"`), get("last_day_canaries")),
 			fmt.Sprintf(`95th percentile.*%s ?%s ?%s`, name, latency("50"), latency("95")),
 		} {

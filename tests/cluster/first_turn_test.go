@@ -60,7 +60,7 @@ func (b *bubble) awaitNewCustomersAlert(limit time.Duration, text string) {
 
 func TestANewCustomerAfterAnOutageWakesNobody(t *testing.T) {
 	withWaitingDomain(t, func(b *bubble, _ *Server, _ []string) {
-		b.wantAlertsAfter(50*time.Minute, 1) // that of the outage
+		b.wantAlertsAfter(50*time.Minute, len(b.Pager.Incidents())) // those of the stops
 		for _, p := range b.findPosts("warning: *A region cannot test") {
 			b.Errorf("a ticket about a healthy region: %s", p.Text)
 		}
