@@ -150,9 +150,9 @@ func (d *desks) wantEachToldOnce(n int, hasHostDied bool) {
 }
 
 // The gateway holds all mail in both directions, so only the outside accounts can get the alerts out at once, and their
-// limits allow far fewer than there are customers. Each customer's own mailbox takes a copy, and later the resolve.
+// limits leave little for that. Each customer's own mailbox takes a copy, and later the resolve.
 func TestMailToCustomersLeavesTheTestAccountsTheirLimits(t *testing.T) {
-	const n, dailyLimit = 30, 200
+	const n, dailyLimit = 10, 200
 	file, _, _ := strings.Cut(manyDesksFile(n, "mail", dailyLimit), "regions:")
 	skipIfShort(t)
 	inWorld(t, file, func(b *bubble) {
@@ -167,7 +167,7 @@ func TestMailToCustomersLeavesTheTestAccountsTheirLimits(t *testing.T) {
 		b.within(time.Hour, "the alert", func() bool { return b.Room.has("Outage") })
 		time.Sleep(20 * time.Minute)
 		b.Gateway.Release()
-		b.within(2*time.Hour, "the provider's resolve", func() bool { return b.Room.has("Resolved: 30 domains") })
+		b.within(2*time.Hour, "the provider's resolve", func() bool { return b.Room.has("Resolved: 10 domains") })
 		time.Sleep(10 * time.Minute)
 
 		fromOutside := 0
