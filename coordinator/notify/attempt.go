@@ -4,10 +4,12 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"slices"
 	"sync"
 	"time"
 
 	"mailquorum/coordinator/records/store"
+	"mailquorum/internal/api"
 	"mailquorum/internal/instant"
 	"mailquorum/internal/wait"
 	"mailquorum/internal/wording"
@@ -126,12 +128,24 @@ func (p *Pipeline) markAsCopy(m message) Event {
 	return e
 }
 
+// withAcknowledgeHint tells the operator's chat room, which has no button for that, how to acknowledge a new alert. A
+// customer cannot run the command.
+func withAcknowledgeHint(m message) Event {
+	e := m.event
+	isNew := e.Action == store.Trigger && e.Occasion == "" && !e.isUpdate() && !e.IsCopy
+	isAlert := e.Incident != "" && api.Level(e.Class).Wakes() && e.Severity.IsAbove(Warning)
+	if isNew && isAlert && e.Audience == nil && isChatRoom(m.to) {
+		e.Body = append(slices.Clip(e.Body), wording.HowToAcknowledge(e.Incident))
+	}
+	return e
+}
+
 func (p *Pipeline) sendOnce(ctx context.Context, m message) *Error {
 	timeout := AttemptLasts(p.timing.Rank)
 	ctx, cancel := context.WithTimeoutCause(ctx, timeout, probes.NewTimeout("no answer", timeout))
 	defer cancel()
 
-	err := m.to.Send(ctx, m.event)
+	err := m.to.Send(ctx, withAcknowledgeHint(m))
 	if failure, ok := errors.AsType[*Error](err); ok || err == nil {
 		return failure
 	}

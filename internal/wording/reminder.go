@@ -29,6 +29,11 @@ func Reminder(alert Notification, in api.Incident, now time.Time, pagers ...stri
 	return n
 }
 
+// HowToAcknowledge is the last paragraph of a new alert in a chat room.
+func HowToAcknowledge(incident string) string {
+	return "To say that you are on it, run: mailquorum incidents acknowledge " + incident
+}
+
 // KeepAlive words the monthly message that keeps a workflow of Microsoft Teams switched on.
 func KeepAlive(monitor string) Notification {
 	return Notification{

@@ -39,6 +39,7 @@ func TestATeamWithoutAPagerAcknowledges(t *testing.T) {
 			b.Errorf("before the alert, the acknowledgement gives %v", err)
 		}
 
+		b.awaitText(20*time.Minute, 1, "To say that you are on it, run: mailquorum incidents acknowledge "+firstIncident)
 		b.awaitText(20*time.Minute, 1, "`mailquorum incidents acknowledge "+firstIncident+"`")
 		b.wantText("/act/"+firstIncident, "Acknowledge the alert")
 		b.askAsAnn(measured, "/act/"+firstIncident, url.Values{"kind": {api.Acknowledged}})
