@@ -195,7 +195,7 @@ func TestWritesNeedALoginAndOurOwnSite(t *testing.T) {
 func TestRefusedFormKeepsItsText(t *testing.T) {
 	h, _ := writable()
 	for body, reason := range map[string]string{
-		"for=soon":                "expected a length",
+		"for=soon":                "expected a duration",
 		"for=1h&services=unknown": "no such service",
 	} {
 		t.Run(body, func(t *testing.T) {
