@@ -149,7 +149,7 @@ func (v view) check(t *testing.T) {
 	for _, path := range pages {
 		text := html.UnescapeString(tags.ReplaceAllString(v.bodies[path], ""))
 		if strings.HasPrefix(path, "/public/") {
-			says(path, text, wording.CustomerOutcome(in, time.Now().UTC()))
+			says(path, text, strings.SplitAfter(wording.CustomerOutcome(in, time.Now().UTC()), ". ")...)
 		} else {
 			says(path, text, wording.MailSummary(in.Tally))
 			says(path, text, append(in.RegionsHit(), wording.Headline(in))...)
