@@ -36,7 +36,7 @@ func (c *Coordinator) acknowledge(r api.Remark) (api.Remark, error) {
 // messageID that it has seen. isMeant selects the alert. If it selects none, as when PagerDuty
 // omits the key, the title identifies the alert.
 func (c *Coordinator) AcknowledgeNotification(
-	messageID string, isMeant func(api.AlertID) bool, title, by string, at time.Time,
+	pager, messageID string, isMeant func(api.AlertID) bool, title, by string, at time.Time,
 ) {
 	if by == "" || len(by) > maxAuthor {
 		by = "somebody"
@@ -50,6 +50,9 @@ func (c *Coordinator) AcknowledgeNotification(
 		Author:   by,
 		At:       at,
 	}
+
+	in, _ := c.records.Incident(r.Incident)
+	r.OnlyAt = c.notifier.pipeline.ListFellows(pager, in.AllServices())
 
 	if r.Incident == "" {
 		c.node.Log.Info("ignoring the acknowledgement of an unknown alert", "title", title)

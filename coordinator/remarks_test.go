@@ -257,16 +257,16 @@ func TestAnswersOfTheAlerted(t *testing.T) {
 	}
 	at := time.Now().UTC().Truncate(time.Second)
 	for range 2 { // PagerDuty may deliver a webhook twice
-		here.AcknowledgeNotification("m1", byKey(n.Alert.Key()), "changed by a rule", "jane", at)
+		here.AcknowledgeNotification("on-call", "m1", byKey(n.Alert.Key()), "changed by a rule", "jane", at)
 	}
 	title := "as another coordinator worded it"
 	sent := store.Receipt{State: store.Sent, Title: notify.TitleChecksum(title)}
 	sent.Alert = n.Alert
 	sent.Action = store.Trigger
 	here.cfg.Store.Note(store.Change{Receipts: []store.Receipt{sent}})
-	here.AcknowledgeNotification("m2", byKey(""), title, "joe", at.Add(time.Second))
-	here.AcknowledgeNotification("m3", byKey("mailquorum/another/delivery/provider/1"), "another alert", "jim", at)
-	here.AcknowledgeNotification("m4", byKey(""), "", "", at)
+	here.AcknowledgeNotification("on-call", "m2", byKey(""), title, "joe", at.Add(time.Second))
+	here.AcknowledgeNotification("on-call", "m3", byKey("mailquorum/another/delivery/provider/1"), "another alert", "jim", at)
+	here.AcknowledgeNotification("on-call", "m4", byKey(""), "", "", at)
 	for _, r := range here.cfg.Store.ListRemarks() {
 		e, err := wire.Parse(r.Raw)
 		if err != nil {

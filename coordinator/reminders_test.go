@@ -130,7 +130,7 @@ func TestAnAcknowledgementEndsTheRemindersUntilTheNextAlert(t *testing.T) {
 	}{
 		"at the monitor": {func(s *stage) { s.acknowledge(firstIncident) }, "your pager (pagerduty)", "never-alerted"},
 		"at the pager": {
-			func(s *stage) { s.c.AcknowledgeNotification("m1", byKey(firstAlert), "", "ann", time.Now()) },
+			func(s *stage) { s.c.AcknowledgeNotification("on-call", "m1", byKey(firstAlert), "", "ann", time.Now()) },
 			"This ends the reminders", "your pager",
 		},
 	} {
@@ -188,9 +188,9 @@ func TestAPagersAcknowledgementCountsOnceAndKeepsItsTime(t *testing.T) {
 	for _, by := range []string{"", strings.Repeat("x", maxAuthor+1)} {
 		play(t, func(s *stage) {
 			s.run(2, vote.Refused, works)
-			s.c.AcknowledgeNotification("m1", byKey("unknown"), "", "joe", time.Now())
-			s.c.AcknowledgeNotification("m2", byKey(firstAlert), "", by, time.Now().Add(-time.Minute))
-			s.c.AcknowledgeNotification("m2", byKey(firstAlert), "", by, time.Now().Add(-time.Minute))
+			s.c.AcknowledgeNotification("on-call", "m1", byKey("unknown"), "", "joe", time.Now())
+			s.c.AcknowledgeNotification("on-call", "m2", byKey(firstAlert), "", by, time.Now().Add(-time.Minute))
+			s.c.AcknowledgeNotification("on-call", "m2", byKey(firstAlert), "", by, time.Now().Add(-time.Minute))
 
 			in, _ := s.c.Incident(firstIncident)
 			wantEqual(s, "remarks", len(s.c.cfg.Store.ListRemarks()), 1)

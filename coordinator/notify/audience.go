@@ -91,6 +91,27 @@ func WidestAudiences(routes []Route) map[string]*Audience {
 	return widest
 }
 
+// maxFellows keeps an acknowledgement small enough for the other hosts.
+const maxFellows = 100
+
+// ListFellows returns the destinations that hear of no other domains than a pager does, sorted. They are those for which
+// its people can acknowledge an alert about some services. It returns nil if the pager hears of all these services.
+func (p *Pipeline) ListFellows(pager string, services []string) (fellows []string) {
+	own := p.reaches[pager].own
+	isOfOther := func(service string) bool { return !own.Has(service) }
+	if !slices.ContainsFunc(services, isOfOther) {
+		return nil
+	}
+
+	for name, r := range p.reaches {
+		if r.own != nil && len(r.own.services) > 0 && !slices.ContainsFunc(r.own.services, isOfOther) && name != pager {
+			fellows = append(fellows, name)
+		}
+	}
+	slices.Sort(fellows)
+	return slices.Sorted(slices.Values(append(fellows[:min(len(fellows), maxFellows)], pager)))
+}
+
 // findAudience returns for whom an event is worded at a destination. A stand-in takes the audience of the routes that
 // it stands in for, unless it gets the event by its own. One that the file no longer lists is the operator's only for the
 // alerts that it has got as such.

@@ -50,7 +50,8 @@ func (in Incident) FindAcknowledgement(destination string, number int, raised ti
 	for _, e := range in.Timeline {
 		isOfAlert := e.LastAlert >= number || e.IsFromPager() && e.At.After(raised.Add(-clockError))
 		wasDue := tried.Before(raised.Add(sameWave)) || tried.Before(e.At.Add(turnWait))
-		if e.What == Acknowledged && isOfAlert && wasDue && (!ok || e.At.Before(first.At)) {
+		isOfDestination := e.OnlyAt == nil || slices.Contains(e.OnlyAt, destination)
+		if e.What == Acknowledged && isOfAlert && wasDue && isOfDestination && (!ok || e.At.Before(first.At)) {
 			first, ok = e, true
 		}
 	}

@@ -96,7 +96,7 @@ func TestAnAcknowledgementDoesNotCoverARoomThatIsAlertedLater(t *testing.T) {
 		"on the page": func(b *bubble) { b.askAsAnn(measured, "/act/"+id, url.Values{"kind": {api.Acknowledged}}) },
 		"at the pager": func(b *bubble) {
 			isMeant := func(a api.AlertID) bool { return a.Key() == b.Pager.Incidents()[0].Key }
-			b.coordinator(measured).AcknowledgeNotification("m1", isMeant, "", "ann", time.Now())
+			b.coordinator(measured).AcknowledgeNotification("on-call", "m1", isMeant, "", "ann", time.Now())
 		},
 	} {
 		t.Run(way, func(t *testing.T) {

@@ -19,7 +19,7 @@ func TestARoomsSecondCopySaysThatItIsOne(t *testing.T) {
 	atPager := func(name string, age time.Duration) func(*bubble) {
 		return func(b *bubble) {
 			isMeant := func(a api.AlertID) bool { return a.Key() == b.Pager.Incidents()[0].Key }
-			b.coordinator(measured).AcknowledgeNotification("m1", isMeant, "", name, time.Now().Add(-age))
+			b.coordinator(measured).AcknowledgeNotification("on-call", "m1", isMeant, "", name, time.Now().Add(-age))
 		}
 	}
 	byCommand := func(b *bubble) {

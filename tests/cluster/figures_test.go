@@ -101,7 +101,7 @@ func TestProgramsReadWhatPeopleRead(t *testing.T) {
 		b.Gateway.Set(mailsim.Hold, mailsim.Out)
 		b.within(20*time.Minute, "alert", func() bool { return len(b.Pager.Incidents()) > 0 })
 		c := b.coordinator("us-east")
-		c.AcknowledgeNotification("m1", func(api.AlertID) bool { return true }, "", "ann", time.Now())
+		c.AcknowledgeNotification("on-call", "m1", func(api.AlertID) bool { return true }, "", "ann", time.Now())
 		id := c.Incidents()[0].ID
 		_, err := c.AddRemark(api.Remark{Kind: api.ProviderConfirmed, Incident: id, Author: "bob"})
 		b.must(err)

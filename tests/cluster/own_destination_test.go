@@ -190,3 +190,30 @@ func TestTicketsAboutTheMonitorGoToTheOperator(t *testing.T) {
 		})
 	}
 }
+
+// Two customers' mail is stuck. The first acknowledges at its own pager, and then the provider at its own.
+func TestACustomerAcknowledgesOnlyForItself(t *testing.T) {
+	const acknowledged = "has acknowledged"
+	file := withDesks(withDesks(desksFile(2), 1, "chat", "pager"), 2, "chat")
+	atDesks(t, file, func(d *desks) {
+		time.Sleep(12 * time.Minute)
+		d.Gateway.Set(mailsim.Hold)
+		d.await(20*time.Minute, "c001-chat", 1, newOutage)
+		d.await(20*time.Minute, "c002-chat", 1, newOutage)
+		time.Sleep(2 * time.Minute)
+
+		isMeant := func(api.AlertID) bool { return true }
+		d.coordinator(measured).AcknowledgeNotification("c001-pager", "m1", isMeant, "", "ann", time.Now())
+		d.await(2*time.Minute, "c001-chat", 1, acknowledged)
+		own, other := len(d.find("c001-chat", "")), len(d.find("c002-chat", ""))
+		time.Sleep(25 * time.Minute)
+		d.want("c001-chat", own, "")
+		d.want("c002-chat", 0, acknowledged)
+		if len(d.find("c002-chat", "")) == other || d.Room.has(acknowledged) {
+			d.Errorf("the reminders of the others have ended:\n%s\n%s", d.describe("c002-chat"), d.Room.Messages())
+		}
+
+		d.coordinator(measured).AcknowledgeNotification("on-call", "m2", isMeant, "", "bob", time.Now())
+		d.await(2*time.Minute, "c002-chat", 1, acknowledged)
+	})
+}

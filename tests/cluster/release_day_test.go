@@ -119,7 +119,7 @@ func playOutagesAndRemarks(b *bubble) {
 
 	held := outage(mailsim.Hold, mailsim.In, 15*time.Minute)
 	say(api.Remark{Kind: api.ProviderConfirmed, Incident: held, Text: "their status page"})
-	b.coordinator("eu-west").AcknowledgeNotification("m1", func(api.AlertID) bool { return true }, "", "ann", time.Now())
+	b.coordinator("eu-west").AcknowledgeNotification("on-call", "m1", func(api.AlertID) bool { return true }, "", "ann", time.Now())
 	say(api.Remark{Kind: api.Note, Incident: held, Text: "case 4711"})
 	say(api.Remark{Kind: api.Responsible, Incident: held, Provider: "mimecast", Text: "they say so"})
 	update := say(api.Remark{Kind: api.Update, Incident: held, Text: "We are on it."})

@@ -129,7 +129,7 @@ func TestASilencePausesRemindersAndAnAcknowledgementEndsThem(t *testing.T) {
 		b.wantText("/", "silenced until")
 		time.Sleep(39 * time.Minute)
 		b.awaitText(0, 1, "Internal mail of example.test is still failing.")
-		b.coordinator("us-east").AcknowledgeNotification("1", func(api.AlertID) bool { return false }, b.Pager.Incidents()[0].Summary, "ann", time.Now())
+		b.coordinator("us-east").AcknowledgeNotification("on-call", "1", func(api.AlertID) bool { return false }, b.Pager.Incidents()[0].Summary, "ann", time.Now())
 		time.Sleep(25 * time.Minute)
 
 		b.wantReminders(alerted, 20*time.Minute, time.Hour)

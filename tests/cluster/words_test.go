@@ -110,7 +110,7 @@ func TestNoAcknowledgementIsPublic(t *testing.T) {
 		_, err := b.coordinator("eu-west").AddRemark(api.Remark{Kind: api.Acknowledged, Incident: id, Author: "joan"})
 		b.must(err)
 		time.Sleep(time.Second)
-		b.coordinator("us-east").AcknowledgeNotification("m1", func(api.AlertID) bool { return true }, "", "jane", time.Now())
+		b.coordinator("us-east").AcknowledgeNotification("on-call", "m1", func(api.AlertID) bool { return true }, "", "jane", time.Now())
 
 		// The time is recorded, corrected to a later one, and withdrawn, each at another host.
 		first := time.Now().Add(-3 * time.Minute).Truncate(time.Minute)

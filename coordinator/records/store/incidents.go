@@ -327,7 +327,7 @@ func applyRemark(in *api.Incident, r Remark) {
 			in.ProviderConfirmed = time.Time{}
 		}
 	case api.Acknowledged:
-		e.LastAlert = r.LastAlert
+		e.LastAlert, e.OnlyAt = r.LastAlert, r.OnlyAt
 		if setEarliest(&in.Acknowledged, r.At) {
 			in.AcknowledgedBy = r.Author
 		}
