@@ -22,8 +22,9 @@ type Span struct {
 	IsInferred   bool `json:"inferred,omitempty"`   // the messages of like domains show it, and the domain's own do not
 	IsUnreadable bool `json:"unreadable,omitempty"` // it is down only because the mailbox could not be read
 
-	// A service's first downtime has LastGood, and its last has FirstGood. They are when the nearest test messages were sent
-	// that arrived in time, so the true start and end lie within them. Each is zero if there was none within three turns.
+	// A service's first downtime has LastGood, and its last has FirstGood. They are when the last timely test message before
+	// it was sent, and when the first after it arrived, so the true start and end lie between them.
+	// Each is zero if there was none within three turns.
 	LastGood  time.Time `json:"last_good,omitzero"`
 	FirstGood time.Time `json:"first_good,omitzero"`
 }

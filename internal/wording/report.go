@@ -180,11 +180,11 @@ func describeFigures(in api.Incident, f api.Figures, now time.Time) string {
 func describeGoodMail(f api.Figures, clock func(time.Time) string) string {
 	switch {
 	case f.LastGood.IsZero():
-		return onlyIf(!f.FirstGood.IsZero(), "The first good test message after it was sent at "+clock(f.FirstGood)+".")
+		return onlyIf(!f.FirstGood.IsZero(), "The first good test message after it arrived at "+clock(f.FirstGood)+".")
 	case f.FirstGood.IsZero():
 		return "The last good test message before it was sent at " + clock(f.LastGood) + "."
 	}
-	return "The last good test message before it was sent at " + clock(f.LastGood) + ", and the first after it at " +
+	return "The last good test message before it was sent at " + clock(f.LastGood) + ", and the first after it arrived at " +
 		clock(f.FirstGood) + "."
 }
 
