@@ -15,7 +15,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"syscall"
 	"testing"
 	"time"
 
@@ -75,15 +74,6 @@ func (b *bubble) printRow(what string, figure, aim float64, unit string) {
 		decimals = 1
 	}
 	fmt.Printf("| %s | %.*f %s | %s | %s |\n", what, decimals, figure, unit, verdict, strings.Fields(string(load))[0])
-}
-
-// cpuTime returns the CPU time that the process takes while f runs.
-func (b *bubble) cpuTime(f func()) time.Duration {
-	var before, after syscall.Rusage
-	b.must(syscall.Getrusage(syscall.RUSAGE_SELF, &before))
-	f()
-	b.must(syscall.Getrusage(syscall.RUSAGE_SELF, &after))
-	return time.Duration(after.Utime.Nano() + after.Stime.Nano() - before.Utime.Nano() - before.Stime.Nano())
 }
 
 // measureSpan prints a node's share of a core during a span, and its memory afterwards.
