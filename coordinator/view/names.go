@@ -3,6 +3,7 @@ package view
 import (
 	"cmp"
 	"maps"
+	"regexp"
 	"slices"
 	"strings"
 	"unicode"
@@ -38,6 +39,9 @@ func NewNames(byDomain map[string][]string) Names {
 			}
 
 			add(name, domain)
+			if short := shortenTitle(name); short != name && name != domain && !strings.Contains(name, "@") {
+				add(short, domain)
+			}
 			if readable, err := idna.ToUnicode(name); err == nil && readable != name {
 				add(readable, domain)
 			}
@@ -48,6 +52,16 @@ func NewNames(byDomain map[string][]string) Names {
 		return cmp.Or(len(b)-len(a), strings.Compare(a, b))
 	})
 	return n
+}
+
+// endOfTitle matches what people leave out of a company's name: a comma or a bracket with all that follows, and its legal
+// form.
+var endOfTitle = regexp.MustCompile(`(?i)\s*[,;(].*$|(\s+(&|and|co|company|corp|corporation|inc|limited|llc|llp|lp|ltd|plc|pty|` +
+	`gmbh|ag|kg|ug|e\.?v|s\.?a|sas|sarl|s\.?r\.?l|s\.?p\.?a|s\.?l|b\.?v|n\.?v|ab|a/?s|aps|oy)\.?)+$`)
+
+// shortenTitle returns a title as people write it in a sentence: "Zebra Dental" for "Zebra Dental, Ltd".
+func shortenTitle(title string) string {
+	return endOfTitle.ReplaceAllString(endOfTitle.ReplaceAllString(title, ""), "")
 }
 
 // FindStrangers returns the names in a text that belong to others than some of its readers, and those readers, in their

@@ -40,3 +40,19 @@ func TestWhoWouldReadOfAnotherCustomer(t *testing.T) {
 		}
 	}
 }
+
+func TestATitleCountsWithoutItsLegalForm(t *testing.T) {
+	names := NewNames(map[string][]string{
+		"a.test": {"a.test", "Zebra Dental, Ltd"},
+		"b.test": {"b.test", "Müller & Söhne GmbH & Co. KG (Köln)"},
+		"c.test": {"c.test"},
+	})
+	for text, isRefused := range map[string]bool{
+		"Zebra Dental is affected too": true, "Zebra Dental Ltd is down": true, "Müller & Söhne is down": true,
+		"Our dental plan is not affected": false, "The GmbH in Köln is down": false,
+	} {
+		if found, _ := names.FindStrangers(text, []string{"c.test"}); found != nil != isRefused {
+			t.Errorf("%q names %q to another customer, want a name = %t", text, found, isRefused)
+		}
+	}
+}
