@@ -107,6 +107,7 @@ func TestNothingIsMisreadSilently(t *testing.T) {
 		{"gateway: mimecast", "gateway: true", "the name of the company", true},
 		{"2160h", "0s", "kept for 100 days", false},
 		{"2160h", "3 months", "months differ in length", true},
+		{"99.9", "99,9%", "a comma ends a value", true},
 		{"1h30m", "90", "no unit", true},
 		{"Europe/Berlin", "EST", "no summer time", false},
 		{"Europe/Berlin", "Etc/GMT+1", "is UTC-01", false},
