@@ -165,6 +165,11 @@ func (nf *notifier) describeEndOfSilence(now time.Time, e notify.Event, r store.
 		if end.Kind == api.End && end.Of == r.ID && end.Made.Equal(r.Until) {
 			facts.EndedBy = end.Author
 		}
+		if original := end; original.ID == r.ID && original.IsRetroactive() && !r.IsRetroactive() {
+			facts.IsWithdrawn = true
+			e.SetText(facts.Ended())
+			return e
+		}
 	}
 	facts.IsOverlapped = slices.ContainsFunc(nf.listSilences(), func(other store.Remark) bool {
 		return other.IsActive(now) && (len(r.Services) == 0 || slices.ContainsFunc(r.Services, other.Covers))

@@ -17,6 +17,7 @@ type SilenceFacts struct {
 	EndedBy string    // who ended it early; empty if nobody did
 
 	IsOverlapped bool      // another one still covers some of its mail
+	IsWithdrawn  bool      // it was entered for the past, and has been taken back
 	Failing      MailFlows // those of its services that have an outage now
 	Degraded     MailFlows // those that are delayed, or of which a small part fails
 	Untested     MailFlows // those that the monitor cannot test
@@ -65,6 +66,10 @@ func (s SilenceFacts) Started() Notification {
 
 // Ended announces the end.
 func (s SilenceFacts) Ended() Notification {
+	if s.IsWithdrawn {
+		return newNotification("Withdrawn: past maintenance",
+			[]string{"The past maintenance for " + s.target() + " has been withdrawn. Downtime in that window counts again."})
+	}
 	if s.IsRetroactive() {
 		return newNotification("Resolved: past maintenance",
 			[]string{"The notice of a past maintenance for " + s.target() + " closes after a day. The window stays recorded."})

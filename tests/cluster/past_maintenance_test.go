@@ -66,6 +66,9 @@ func TestAPastMaintenanceIsShownAndCanBeWithdrawn(t *testing.T) {
 		time.Sleep(time.Minute)
 		b.wantDowntime(down, "after the withdrawal")
 		b.wantNoText(sla, window.ID)
+		if !b.Room.has("Downtime in that window counts again") || b.Room.has("on again") {
+			b.Errorf("the room is not told of the withdrawal as such: %q", b.Room.Messages())
+		}
 		if all := b.coordinator(measured).Maintenance(); len(all) > 0 {
 			b.Errorf("a withdrawn window is listed: %+v", all)
 		}
