@@ -281,5 +281,23 @@ func (f *followUps) askForProof() {
 	if turns := s.countSparedTurns(); turns > 0 && !p.HasSetback && unsent <= turns {
 		d.Since = p.at.Add(s.timing.Scale(maxTurnWait))
 	}
+	d.Since = instant.Max(d.Since, p.at.Add(s.findProofDelay()))
 	f.addSeries(d)
+}
+
+// findProofDelay returns how long the follow-ups of a proof wait after the newest blockage. If that is the third within an
+// hour, and the one before was long enough to alert, mail must keep working for twice as long as it last did anyway. It often
+// fails again sooner, and a proof after each stop would use up the reserve that shows the next.
+func (s *scope) findProofDelay() time.Duration {
+	n := len(s.blockages)
+	if n < 3 || s.blockages[n-1].from.Sub(s.blockages[n-3].until) >= s.timing.Scale(time.Hour) {
+		return 0
+	}
+
+	before, newest := s.blockages[n-2], s.blockages[n-1]
+	if before.ended.IsZero() || before.until.Sub(before.from) < s.model.For {
+		return 0
+	}
+	lull := newest.from.Sub(before.ended)
+	return min(2*lull, s.timing.Scale(quietProof)) - s.timing.Scale(time.Minute) // which the proof itself may take
 }
