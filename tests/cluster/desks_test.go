@@ -81,7 +81,7 @@ func (b *bubble) writeDesks(file string, h *Host) {
 		case "chat", "teams", "hook":
 			b.must(h.WriteSecret(config.SecretsDir, name, secret.New("https://desk.test/"+name)))
 		case "pager":
-			b.must(h.WriteSecret(config.SecretsDir, name, secret.New(name+strings.Repeat("0", 32-len(name)))))
+			b.must(h.WriteSecret(config.SecretsDir, name, secret.New(name+strings.Repeat("Z", 32-len(name)))))
 		}
 	}
 }

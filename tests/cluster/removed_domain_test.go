@@ -64,7 +64,8 @@ func TestARemovedDomainLeavesNothingFalseBehind(t *testing.T) {
 				if !b.Room.has(x.told) || b.Room.has("Backlog: ") != x.hasRecovered || b.Room.has("Resolved: backlog") {
 					b.Errorf("want %q, and no other news of a backlog:\n%s", x.told, strings.Join(b.Room.Messages(), "\n"))
 				}
-				if got := b.inboundAccountOf("c001.test").Down; got < down || got > down+1 {
+				// Nothing shows any more what happened after the last test message, and those are up to five minutes apart.
+				if got := b.inboundAccountOf("c001.test").Down; got < down-4 || got > down+1 {
 					b.Errorf("the downtime is %d minutes, want %d as before the removal", got, down)
 				}
 
