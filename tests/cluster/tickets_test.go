@@ -514,7 +514,8 @@ func TestAnExpiringOAuthSecretIsOneTicket(t *testing.T) {
 	})
 }
 
-// The gateway holds the mail of the account inside, so the first ticket must take an outside account.
+// The gateway holds the mail of the account inside, so the first ticket must take an outside account. The only one may be
+// the cause, so a second copy waits at the gateway.
 func TestAPagerThatRefusesAndTheOutageThatItMissedAreTickets(t *testing.T) {
 	inBubble(t, withTickets(edited(File, "[outside-1, outside-2]", "[outside-1]")), func(b *bubble) {
 		const refuses = "warning: The destination on-call is not accepting"
@@ -526,12 +527,12 @@ func TestAPagerThatRefusesAndTheOutageThatItMissedAreTickets(t *testing.T) {
 
 		b.Gateway.Release()
 		b.awaitResolve()
-		b.awaitTickets(refuses, missed)
+		b.awaitTickets(refuses, refuses, missed)
 
 		b.Pager.SetFault(pagersim.Fault{})
 		b.Gateway.Set(mailsim.Hold)
 		b.within(6*time.Minute, "alert", func() bool { return len(b.Pager.Incidents()) == 1 })
-		b.awaitTickets(refuses, missed, "resolved: Notifications to on-call are no longer failing")
+		b.awaitTickets(refuses, refuses, missed, "resolved: Notifications to on-call are no longer failing")
 	})
 }
 
