@@ -10,10 +10,12 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"mailquorum/coordinator/records/store"
 	"mailquorum/internal/api"
 	"mailquorum/internal/decision/verdict"
 	"mailquorum/internal/decision/vote"
 	"mailquorum/internal/telemetry"
+	"mailquorum/probes"
 )
 
 func scrape(c *Coordinator) string {
@@ -79,7 +81,9 @@ func TestTheGaugesOfAServiceHaveEachRegionsOwnView(t *testing.T) {
 
 func TestAScrapeHasTheOtherNodesAndCountersAtZero(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := fillHour(t)
+		c := coordinator(t, store.NewInMemory())
+		fill(t, c, time.Now(), 60, func(int, string) probes.Outcome { return probes.Delivered })
+		time.Sleep(time.Hour)
 		c.records.NoteSync("us", time.Now().Add(-42*time.Second))
 
 		page := scrape(c)
@@ -94,45 +98,5 @@ func TestAScrapeHasTheOtherNodesAndCountersAtZero(t *testing.T) {
 				wantContains(t, "the metrics", page, fmt.Sprintf(`"nobody",action=%q,result=%q} 0`, action, result))
 			}
 		}
-	})
-}
-
-func TestTheFiguresOfTheMetricsAreReadAsOftenAsTheyChange(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		c := fillHour(t)
-		find := func(st api.Status) api.ServiceFigures {
-			defer synctest.Wait()
-			return c.findFigures(st)["mail"]
-		}
-
-		outage := api.Incident{Subject: "delivery/provider"}
-		for _, x := range []struct {
-			name     string
-			watched  time.Duration
-			incident api.Incident
-			want     time.Duration
-		}{
-			{"in the first minutes", time.Minute, api.Incident{}, time.Minute},
-			{"after 40 minutes", 40 * time.Minute, api.Incident{}, 5 * time.Minute},
-			{"after a day", day, api.Incident{}, 14 * time.Minute},
-			{"in an outage", day, outage, 2 * time.Minute},
-			{"in a new monitor's outage", time.Minute, outage, time.Minute},
-			{"after an outage", day, api.Incident{Subject: outage.Subject, Closed: time.Now()}, 14 * time.Minute},
-			{"with a ticket", day, api.Incident{Subject: "regional/provider"}, 14 * time.Minute},
-		} {
-			c.overview.figures.get(0, func() (map[string]api.ServiceFigures, error) {
-				return map[string]api.ServiceFigures{"old": {Month: api.Uptime{Watched: x.watched}}, "new": {}}, nil
-			})
-			wantRenewal(t, "the figures "+x.name, x.want, func() int {
-				find(api.Status{Incidents: []api.Incident{x.incident}})
-				return len(c.overview.figures.last())
-			})
-		}
-
-		time.Sleep(15 * time.Minute)
-		wantEqual(t, "messages while the history catches up", find(api.Status{CatchingUp: true}).Day.Mail.Sent, 0)
-		wantEqual(t, "messages of a reading that is 15 minutes old", find(api.Status{}).Day.Mail.Sent, 180)
-		time.Sleep(15*time.Minute + time.Second)
-		wantEqual(t, "messages of an older one", find(api.Status{}).Day.Mail.Sent, 0)
 	})
 }

@@ -1,7 +1,6 @@
 package coordinator
 
 import (
-	"slices"
 	"time"
 
 	"mailquorum/coordinator/notify"
@@ -32,7 +31,7 @@ func (c *Coordinator) collectGauges(set telemetry.SetGauge) {
 	set("mailquorum_notifications_waiting", float64(c.notifier.pipeline.CountWaiting()))
 
 	status := c.withNotices(c.Status())
-	figures := c.findFigures(status)
+	figures := c.Figures(status)
 	for _, d := range status.Domains() {
 		for _, s := range d.Services {
 			set := set.With(telemetry.ServiceLabels(s.Name, s.Path)...)
@@ -90,43 +89,4 @@ func collectFigures(set telemetry.SetGauge, f api.ServiceFigures) {
 		set("mailquorum_last_day_latency_seconds", f.Day.Median.Seconds(), "50")
 		set("mailquorum_last_day_latency_seconds", f.Day.P95.Seconds(), "95")
 	}
-}
-
-// The ages of the figures in the metrics.
-const (
-	maxAgeOfFigures = 15 * time.Minute // older ones are left out
-
-	// The figures are read again after this many minutes. The last minute leaves time for the next scrape.
-	refreshCalm      = 14
-	refreshInTrouble = 2
-)
-
-// findFigures returns the figures of all services without waiting, or nil. It has them read in the background when they
-// are due, so a monitor that nobody scrapes never reads them.
-func (c *Coordinator) findFigures(st api.Status) map[string]api.ServiceFigures {
-	if c.cfg.History == nil || st.CatchingUp {
-		return nil
-	}
-
-	// The figures of a new monitor change quickly too.
-	var watched time.Duration
-	for _, f := range c.overview.figures.last() {
-		watched = max(watched, f.Month.Watched)
-	}
-	minute := c.node.Timing.Scale(time.Minute)
-	refreshAfter := min(max(watched/8, minute), refreshCalm*minute)
-
-	isChanging := func(in api.Incident) bool { return in.IsDelivery() && in.Closed.IsZero() }
-	if slices.ContainsFunc(st.Incidents, isChanging) {
-		refreshAfter = min(refreshAfter, refreshInTrouble*minute)
-	}
-
-	return c.overview.figures.peek(refreshAfter, maxAgeOfFigures, func() (map[string]api.ServiceFigures, error) {
-		c.records.Refresh()
-		all, err := c.records.ReadFigures(time.Now())
-		if err != nil {
-			c.node.Log.Warn("cannot read the history for the metrics", "err", err)
-		}
-		return all, err
-	})
 }

@@ -11,7 +11,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"mailquorum/coordinator/records/history"
 	"mailquorum/coordinator/records/store"
 	"mailquorum/internal/api"
 	"mailquorum/internal/cluster/wire"
@@ -19,7 +18,6 @@ import (
 	"mailquorum/internal/decision/vote"
 	"mailquorum/internal/roster"
 	"mailquorum/internal/testing/wiretest"
-	"mailquorum/probes"
 )
 
 // A service state keeps its start time across a restart, unless the gap is long or the state
@@ -183,9 +181,6 @@ func TestUnreadableMailboxShowsItsError(t *testing.T) {
 	now := time.Now()
 	decide(c, now, w.observeAll(now, vote.Unreadable))
 	g := c.Status().Services[0].Regions[0]
-	addRecentMail(&g, nil, []history.Row{
-		{Region: "eu", Canary: probes.Canary{Sent: now, Outcome: probes.Failed, Error: "of a submission"}},
-	}, time.Minute)
 	wantEqual(t, "reply of the region whose scans fail", g.Reply, "mailbox inbox: connection refused")
 	v := c.decider.providers["provider"].machine.Verdict("mail")
 	wantEqual(t, "regions that vote down", v.Down, 3)

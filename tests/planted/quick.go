@@ -44,10 +44,10 @@ var quickBugs = []bug{
 	},
 	{
 		name:     "figures: the page of yesterday shows the cached test messages of today",
-		file:     "coordinator/traffic.go",
+		file:     "coordinator/readings/traffic.go",
 		old:      `fmt.Sprint(key, length, until.Unix())`,
 		new:      `fmt.Sprint(key, length)`,
-		packages: "./coordinator -short",
+		packages: "./coordinator/readings -short",
 		run:      "^TestEachPageHasAReadingOfItsOwn$",
 	},
 	{

@@ -1,4 +1,4 @@
-package coordinator
+package readings
 
 import (
 	"errors"
@@ -10,28 +10,27 @@ import (
 	"mailquorum/coordinator/records"
 	"mailquorum/coordinator/records/downtime"
 	"mailquorum/coordinator/records/history"
-	"mailquorum/coordinator/records/store"
 	"mailquorum/internal/api"
 	"mailquorum/probes"
 )
 
 // fillDays gives a coordinator three days of mail, up to now. On the second, all mail is refused for half an hour.
-func fillDays(t *testing.T) (c *Coordinator, began time.Time) {
-	c = coordinator(t, store.NewInMemory())
+func fillDays(t *testing.T) (rd *Readings, began time.Time) {
+	rd = newReadings(t)
 	began = time.Now() // midnight on 1 January
-	fillTimed(t, c, began, 3*1440, func(minute int, _ string) (probes.Outcome, time.Duration) {
+	fillTimed(t, rd, began, 3*1440, func(minute int, _ string) (probes.Outcome, time.Duration) {
 		if minute >= 2000 && minute < 2030 {
 			return probes.Failed, 0
 		}
 		return probes.Delivered, 3 * time.Second
 	})
 	time.Sleep(3 * day)
-	return c, began
+	return rd, began
 }
 
-func readTraffic(t *testing.T, c *Coordinator, length time.Duration, until time.Time) api.Traffic {
+func readTraffic(t *testing.T, rd *Readings, length time.Duration, until time.Time) api.Traffic {
 	t.Helper()
-	traffic, ok := c.Traffic([]string{"mail"}, length, until)
+	traffic, ok := rd.Traffic([]string{"mail"}, length, until)
 	if !ok {
 		t.Fatalf("Traffic of %v until %v has no answer", length, until)
 	}
@@ -40,10 +39,14 @@ func readTraffic(t *testing.T, c *Coordinator, length time.Duration, until time.
 
 func TestTheFiguresOfThePageAreThoseOfTheSLAReport(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c, began := fillDays(t)
-		account := onlySLA(t, c, 2000, time.January)
+		rd, began := fillDays(t)
+		accounts, err := rd.records.SLA(api.Period{Begin: began.UTC(), Months: 1}, "")
+		if err != nil || len(accounts) != 1 {
+			t.Fatalf("SLA of January = %+v, %v; want one service", accounts, err)
+		}
+		account := accounts[0]
 
-		all := readTraffic(t, c, 90*day, time.Time{})
+		all := readTraffic(t, rd, 90*day, time.Time{})
 		mail := all.Directions["mail"]
 		wantEqual(t, "count of the test messages", mail.Mail, account.Count)
 		wantEqual(t, "downtime", mail.Uptime.Down, time.Duration(account.Down)*time.Minute)
@@ -54,14 +57,14 @@ func TestTheFiguresOfThePageAreThoseOfTheSLAReport(t *testing.T) {
 		}
 
 		// These two hours end in the middle of the outage.
-		part := readTraffic(t, c, 2*time.Hour, began.Add(2010*time.Minute))
+		part := readTraffic(t, rd, 2*time.Hour, began.Add(2010*time.Minute))
 		mail = part.Directions["mail"]
 		wantEqual(t, "downtime in two hours", mail.Uptime.Down, 10*time.Minute)
 		wantEqual(t, "test messages in two hours", mail.Mail, api.Mail{Sent: 360, OnTime: 330, Failed: 30})
 		wantEqual(t, "bars of eu in two hours", len(mail.Lanes["eu"].Bars), 120)
 		wantEqual(t, "the two hours are the earliest", part.IsEarliest, false)
 
-		before := readTraffic(t, c, day, began.Add(-day))
+		before := readTraffic(t, rd, day, began.Add(-day))
 		wantEqual(t, "length of a day before the history", before.Length(), day)
 		wantEqual(t, "its uptime", before.Directions["mail"].Uptime, api.Uptime{})
 	})
@@ -69,10 +72,10 @@ func TestTheFiguresOfThePageAreThoseOfTheSLAReport(t *testing.T) {
 
 func TestAMessageIsFoundByItsServiceTimeAndID(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c, _ := fillDays(t)
-		bars := readTraffic(t, c, 2*time.Hour, time.Time{}).Directions["mail"].Lanes["eu"].Bars
+		rd, _ := fillDays(t)
+		bars := readTraffic(t, rd, 2*time.Hour, time.Time{}).Directions["mail"].Lanes["eu"].Bars
 		last := bars[len(bars)-1]
-		m, err := c.Message(last.Service, last.Sent, last.ID)
+		m, err := rd.Message(last.Service, last.Sent, last.ID)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -87,7 +90,7 @@ func TestAMessageIsFoundByItsServiceTimeAndID(t *testing.T) {
 			"time":    {Service: last.Service, Sent: last.Sent.Add(-time.Minute), ID: last.ID},
 			"ID":      {Service: last.Service, Sent: last.Sent},
 		} {
-			if _, err := c.Message(wrong.Service, wrong.Sent, wrong.ID); !errors.Is(err, api.ErrNotFound) {
+			if _, err := rd.Message(wrong.Service, wrong.Sent, wrong.ID); !errors.Is(err, api.ErrNotFound) {
 				t.Errorf("Message with another %s: got the error %v, want %v", name, err, api.ErrNotFound)
 			}
 		}
@@ -96,14 +99,14 @@ func TestAMessageIsFoundByItsServiceTimeAndID(t *testing.T) {
 
 func TestTheFiguresOutlastTheMessages(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c, began := fillDays(t)
-		before := readTraffic(t, c, day, began.Add(2*day)).Directions["mail"]
+		rd, began := fillDays(t)
+		before := readTraffic(t, rd, day, began.Add(2*day)).Directions["mail"]
 
-		time.Sleep(Keep)
-		if err := c.cfg.History.Prune(t.Context(), began.Add(3*day), began, func(string) []history.Period { return nil }); err != nil {
+		time.Sleep(rd.records.Keep)
+		if err := rd.records.History.Prune(t.Context(), began.Add(3*day), began, func(string) []history.Period { return nil }); err != nil {
 			t.Fatal(err)
 		}
-		after := readTraffic(t, c, day, began.Add(2*day))
+		after := readTraffic(t, rd, day, began.Add(2*day))
 		wantEqual(t, "the page knows that messages are deleted", after.IsPruned, true)
 		wantEqual(t, "lanes", len(after.Directions["mail"].Lanes), 0)
 		wantEqual(t, "count", after.Directions["mail"].Mail, before.Mail)
@@ -114,11 +117,11 @@ func TestTheFiguresOutlastTheMessages(t *testing.T) {
 // A ticket may stay open for weeks after its test messages have stopped failing.
 func TestTheLanesOfAnIncidentEndSoonAfterItsTrouble(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c, began := fillDays(t)
+		rd, began := fillDays(t)
 		in := api.Incident{ID: "route/provider/1", Subject: "route/provider", Services: []string{"mail"}}
 		in.Onset, in.MailUntil = began.Add(2000*time.Minute), began.Add(2030*time.Minute)
 
-		traffic, _ := c.IncidentTraffic(in)
+		traffic, _ := rd.IncidentTraffic(in)
 		wantEqual(t, "time that is drawn", traffic.Length(), 50*time.Minute)
 		wantEqual(t, "bars of eu", len(traffic.Directions[""].Lanes["eu"].Bars), 50)
 	})
@@ -127,15 +130,15 @@ func TestTheLanesOfAnIncidentEndSoonAfterItsTrouble(t *testing.T) {
 // Viewers take turns at the history, so they get at most one core. None waits for more than a second.
 func TestViewersReadTheHistoryOneAtATime(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c, began := fillDays(t)
+		rd, began := fillDays(t)
 		hang := make(chan struct{})
-		go readInTurn(c, func() (bool, error) { <-hang; return true, nil })()
+		go readInTurn(rd, func() (bool, error) { <-hang; return true, nil })()
 		synctest.Wait()
 
 		asked := time.Now()
-		_, hasTraffic := c.Traffic([]string{"mail"}, day, began.Add(day))
-		_, hasGroups := c.GroupTraffic(map[string][]string{"all": {"mail"}}, day, began.Add(day))
-		_, err := c.Message("mail", began, probes.ID{})
+		_, hasTraffic := rd.Traffic([]string{"mail"}, day, began.Add(day))
+		_, hasGroups := rd.GroupTraffic(map[string][]string{"all": {"mail"}}, day, began.Add(day))
+		_, err := rd.Message("mail", began, probes.ID{})
 		if hasTraffic || hasGroups || !errors.Is(err, api.ErrUnavailable) {
 			t.Errorf("beside a reading that hangs: got %v, %v and %v, want no answers", hasTraffic, hasGroups, err)
 		}
@@ -143,16 +146,16 @@ func TestViewersReadTheHistoryOneAtATime(t *testing.T) {
 
 		close(hang)
 		synctest.Wait()
-		readTraffic(t, c, day, began.Add(day))
+		readTraffic(t, rd, day, began.Add(day))
 	})
 }
 
 func TestTheDaysAreThoseOfTheMonitorsZone(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c, _ := fillDays(t) // its outage begins on 2 January at 09:20 UTC
-		c.cfg.Zone = time.FixedZone("Marquesas", -(9*60+30)*60)
+		rd, _ := fillDays(t) // its outage begins on 2 January at 09:20 UTC
+		rd.records.Zone = time.FixedZone("Marquesas", -(9*60+30)*60)
 
-		days := c.Days([]string{"mail"})["mail"]
+		days := rd.Days([]string{"mail"})["mail"]
 		wantEqual(t, "number of days", len(days), daysShown)
 		for i, want := range []string{"1 Jan 00:00 10m0s", "2 Jan 00:00 20m0s", "3 Jan 00:00 0s"} {
 			d := days[len(days)-3+i]
@@ -162,13 +165,13 @@ func TestTheDaysAreThoseOfTheMonitorsZone(t *testing.T) {
 }
 
 // fillHour gives a coordinator an hour of mail, up to now.
-func fillHour(t *testing.T) *Coordinator {
-	c := coordinator(t, store.NewInMemory())
-	fillTimed(t, c, time.Now(), 60, func(int, string) (probes.Outcome, time.Duration) {
+func fillHour(t *testing.T) *Readings {
+	rd := newReadings(t)
+	fillTimed(t, rd, time.Now(), 60, func(int, string) (probes.Outcome, time.Duration) {
 		return probes.Delivered, 3 * time.Second
 	})
 	time.Sleep(time.Hour)
-	return c
+	return rd
 }
 
 // wantRenewal checks that a reading stays the same for some time, and no longer.
@@ -183,7 +186,7 @@ func wantRenewal[T comparable](t *testing.T, what string, after time.Duration, r
 
 func TestEachPageHasAReadingOfItsOwn(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := fillHour(t)
+		rd := fillHour(t)
 		for _, x := range []struct {
 			service     string
 			length, ago time.Duration
@@ -197,14 +200,14 @@ func TestEachPageHasAReadingOfItsOwn(t *testing.T) {
 			{"mail", 5 * time.Minute, 0, 15},
 		} {
 			until, what := time.Now().Add(-x.ago), fmt.Sprintf("%s in %v until %v ago", x.service, x.length, x.ago)
-			own, _ := c.Traffic([]string{x.service}, x.length, until)
+			own, _ := rd.Traffic([]string{x.service}, x.length, until)
 			wantEqual(t, "messages of "+what, own.Directions[x.service].Mail.Sent, x.messages)
-			group, _ := c.GroupTraffic(map[string][]string{"lane": {x.service}}, x.length, until)
+			group, _ := rd.GroupTraffic(map[string][]string{"lane": {x.service}}, x.length, until)
 			wantEqual(t, "messages of a group with "+what, group.Groups["lane"].Mail.Sent, x.messages)
 		}
 
-		for id, age := range map[string]time.Duration{firstIncident: time.Hour, "delivery/provider/2": time.Minute} {
-			lanes, _ := c.IncidentTraffic(api.Incident{ID: id, Onset: time.Now().Add(-age)})
+		for id, age := range map[string]time.Duration{"delivery/provider/1": time.Hour, "delivery/provider/2": time.Minute} {
+			lanes, _ := rd.IncidentTraffic(api.Incident{ID: id, Onset: time.Now().Add(-age)})
 			wantEqual(t, "time that is drawn for "+id, lanes.Length(), age+10*time.Minute)
 		}
 	})
@@ -212,7 +215,7 @@ func TestEachPageHasAReadingOfItsOwn(t *testing.T) {
 
 func TestAReadingLastsUntilItsBarsWouldHaveMoved(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := fillHour(t)
+		rd := fillHour(t)
 		time.Sleep(10 * day)
 		for length, want := range map[time.Duration]time.Duration{
 			10 * time.Minute: 5 * time.Second,
@@ -220,11 +223,11 @@ func TestAReadingLastsUntilItsBarsWouldHaveMoved(t *testing.T) {
 			day:              2 * time.Minute,
 			9 * day:          15 * time.Minute,
 		} {
-			readEnd := func() time.Time { return readTraffic(t, c, length, time.Time{}).To }
+			readEnd := func() time.Time { return readTraffic(t, rd, length, time.Time{}).To }
 			wantRenewal(t, "the last "+length.String(), want, readEnd)
 
 			time.Sleep(time.Second)
-			c.overview.expireFigures()
+			rd.ExpireFigures()
 			wantEqual(t, "age of a reading after the figures have changed", time.Since(readEnd()), 0)
 		}
 	})
@@ -232,29 +235,29 @@ func TestAReadingLastsUntilItsBarsWouldHaveMoved(t *testing.T) {
 
 func TestAReadingGivesUpWithoutATurnOrAHistory(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := fillHour(t)
-		c.overview.turn <- struct{}{}
+		rd := fillHour(t)
+		rd.turn <- struct{}{}
 		asked := time.Now()
-		_, err := readInTurn(c, loadAfter(0, 1))()
+		_, err := readInTurn(rd, loadAfter(0, 1))()
 		wantEqual(t, "error without a turn", err, api.ErrUnavailable)
 		wantEqual(t, "wait for a turn", time.Since(asked), 10*time.Second)
 
-		_, err = readInTurn(coordinator(t, store.NewInMemory()), loadAfter(0, 1))()
+		_, err = readInTurn(newReadings(t), loadAfter(0, 1))()
 		wantEqual(t, "error without a history", err, records.ErrNoHistory)
 	})
 }
 
 func TestTheDaysOfANewMonitorAreMeasuredMoreOften(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := coordinator(t, store.NewInMemory())
+		rd := newReadings(t)
 		for age, want := range map[time.Duration]time.Duration{
 			time.Minute: 15 * time.Second, 40 * time.Minute: 5 * time.Minute, day: 15 * time.Minute,
 		} {
-			c.overview.days.value = map[string][]downtime.Span{
+			rd.days.value = map[string][]downtime.Span{
 				"old": {{State: downtime.Unknown}, {From: time.Now().Add(-age), State: downtime.Up}},
 				"new": {{From: time.Now(), State: downtime.Up}},
 			}
-			wantEqual(t, "greatest age of the days after "+age.String(), c.maxAgeOfDays(), want)
+			wantEqual(t, "greatest age of the days after "+age.String(), rd.maxAgeOfDays(), want)
 		}
 	})
 }

@@ -1,4 +1,4 @@
-package coordinator
+package readings
 
 import (
 	"errors"
@@ -89,4 +89,57 @@ func TestAnOrdinaryErrorIsNotShownAsABug(t *testing.T) {
 	var bugs bugRecorder
 	wantEqual(t, "the error", bugs.catch(func() error { return errors.ErrUnsupported }), errors.ErrUnsupported)
 	wantEqual(t, "a bug is shown", bugs.hasRecentBug(), false)
+}
+
+func TestCacheSharesLoadsAndOutlastsAHang(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var c cache[int]
+		results, loads := make(chan error, 1), 0
+		check := func(what string, want int, wait time.Duration) {
+			t.Helper()
+			synctest.Wait()
+			began := time.Now()
+			got, ok := c.get(time.Minute, func() (int, error) { loads++; return loads, <-results })
+			if got != want || ok != (want > 0) {
+				t.Errorf("%s: get() = %d, %v; want %d, %v", what, got, ok, want, want > 0)
+			}
+			wantEqual(t, what+": time that get() takes", time.Since(began), wait)
+		}
+		results <- nil
+		check("first view", 1, 0)
+		check("second view", 1, 0)
+		time.Sleep(time.Minute)
+		check("the database hangs", 1, time.Second)
+		check("it still hangs", 1, 0)
+		time.Sleep(time.Hour)
+		check("the value is too old", 0, 0)
+		results <- errors.New("timeout")
+		check("the load has failed", 0, 0)
+		time.Sleep(time.Second)
+		results <- nil
+		check("the database is back", 3, 0)
+	})
+}
+
+func TestAScrapeNeverWaitsForTheHistory(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var c cache[int]
+		results, loads := make(chan error, 1), 0
+		check := func(what string, want int) {
+			t.Helper()
+			synctest.Wait()
+			began := time.Now()
+			wantEqual(t, what+": peek()", c.peek(12*time.Minute, 15*time.Minute, func() (int, error) { loads++; return loads, <-results }), want)
+			wantEqual(t, what+": time that peek() takes", time.Since(began), 0)
+		}
+		check("first scrape", 0)
+		results <- nil
+		check("second scrape", 1)
+		time.Sleep(12 * time.Minute)
+		check("the database hangs", 1)
+		time.Sleep(3*time.Minute + time.Second)
+		check("the value is too old", 0)
+		results <- nil
+		check("the database is back", 2)
+	})
 }

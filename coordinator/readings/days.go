@@ -1,4 +1,4 @@
-package coordinator
+package readings
 
 import (
 	"maps"
@@ -21,47 +21,47 @@ const (
 // Days returns the last 90 days of some services, oldest first. It measures them at most every 15 probe intervals, or
 // when an incident's figures change, and waits for that for at most a second. If many services are asked for, all
 // callers share one result for a probe interval. It may have more services, and must not be changed.
-func (c *Coordinator) Days(services []string) map[string][]api.Day {
+func (rd *Readings) Days(services []string) map[string][]api.Day {
 	if len(services) == 0 {
 		return nil
 	}
 
-	measured, isRead := c.overview.days.get(c.maxAgeOfDays(), c.measureDays)
+	measured, isRead := rd.days.get(rd.maxAgeOfDays(), rd.measureDays)
 	switch {
 	case len(services) <= fewServices:
-		return c.addUpDays(measured, services)
+		return rd.addUpDays(measured, services)
 	case !isRead:
 		return nil
 	}
 
-	all, _ := c.overview.allDays.get(c.node.Timing.Upkeep, func() (map[string][]api.Day, error) {
-		return c.addUpDays(measured, slices.Collect(maps.Keys(measured))), nil
+	all, _ := rd.allDays.get(rd.node.Timing.Upkeep, func() (map[string][]api.Day, error) {
+		return rd.addUpDays(measured, slices.Collect(maps.Keys(measured))), nil
 	})
 	return all
 }
 
 // maxAgeOfDays returns 15 probe intervals. It is shorter for a new monitor, whose first minutes would not show
 // otherwise.
-func (c *Coordinator) maxAgeOfDays() time.Duration {
+func (rd *Readings) maxAgeOfDays() time.Duration {
 	var longest time.Duration
-	for _, spans := range c.overview.days.last() {
+	for _, spans := range rd.days.last() {
 		if i := slices.IndexFunc(spans, func(s downtime.Span) bool { return s.State != downtime.Unknown }); i >= 0 {
 			longest = max(longest, time.Since(spans[i].From))
 		}
 	}
-	return min(max(longest/8, c.node.Timing.Upkeep/4), records.CompareIntervals*c.node.Timing.Upkeep)
+	return min(max(longest/8, rd.node.Timing.Upkeep/4), records.CompareIntervals*rd.node.Timing.Upkeep)
 }
 
 // addUpDays gives the services' spans their incidents, and adds them up. What was not measured is unknown.
-func (c *Coordinator) addUpDays(measured map[string][]downtime.Span, services []string) map[string][]api.Day {
+func (rd *Readings) addUpDays(measured map[string][]downtime.Span, services []string) map[string][]api.Day {
 	now := time.Now().UTC()
-	first := c.firstDayShown(now)
-	incidents := incidentsSince(c.Incidents(), first)
-	terms := c.records.Terms()
+	first := rd.firstDayShown(now)
+	incidents := incidentsSince(rd.records.Incidents(), first)
+	terms := rd.records.Terms()
 
 	out := map[string][]api.Day{}
 	for _, name := range services {
-		days := downtime.Days(terms.Assign(downtime.Clip(measured[name], first, now), name, incidents), c.cfg.Zone)
+		days := downtime.Days(terms.Assign(downtime.Clip(measured[name], first, now), name, incidents), rd.records.Zone)
 		for n := len(days); n < daysShown; n++ {
 			days = append(days, api.Day{Start: instant.StartOfDay(first, n), State: api.Unknown})
 		}
@@ -71,8 +71,8 @@ func (c *Coordinator) addUpDays(measured map[string][]downtime.Span, services []
 }
 
 // firstDayShown returns the start of the oldest of the 90 days, in the monitor's time zone.
-func (c *Coordinator) firstDayShown(now time.Time) time.Time {
-	return instant.StartOfDay(now.In(c.cfg.Zone), 1-daysShown)
+func (rd *Readings) firstDayShown(now time.Time) time.Time {
+	return instant.StartOfDay(now.In(rd.records.Zone), 1-daysShown)
 }
 
 func incidentsSince(all []api.Incident, t time.Time) (out []api.Incident) {
@@ -84,17 +84,17 @@ func incidentsSince(all []api.Incident, t time.Time) (out []api.Incident) {
 	return out
 }
 
-func (c *Coordinator) measureDays() (map[string][]downtime.Span, error) {
+func (rd *Readings) measureDays() (map[string][]downtime.Span, error) {
 	var services []string
-	for _, s := range c.node.Roster.Services {
+	for _, s := range rd.node.Roster.Services {
 		services = append(services, s.Name)
 	}
 
 	var meter *records.Meter
-	return readServices(c, services, func(service string, now time.Time) ([]downtime.Span, error) {
+	return readServices(rd, services, func(service string, now time.Time) ([]downtime.Span, error) {
 		if meter == nil {
-			meter = c.records.NewMeter(now)
+			meter = rd.records.NewMeter(now)
 		}
-		return meter.Measure(service, c.firstDayShown(meter.Now).UTC(), meter.Now)
+		return meter.Measure(service, rd.firstDayShown(meter.Now).UTC(), meter.Now)
 	})()
 }

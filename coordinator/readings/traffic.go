@@ -1,4 +1,4 @@
-package coordinator
+package readings
 
 import (
 	"errors"
@@ -16,28 +16,28 @@ import (
 
 // Traffic returns the test messages and figures of one domain's services in a time of some length, which ends at until,
 // or now if that is zero. It returns false if the history has not answered yet.
-func (c *Coordinator) Traffic(services []string, length time.Duration, until time.Time) (api.Traffic, bool) {
-	read := func(r api.Range) (api.Traffic, error) { return c.records.ReadTraffic(services, r) }
-	return c.shareTraffic(fmt.Sprint(services), length, until, read)
+func (rd *Readings) Traffic(services []string, length time.Duration, until time.Time) (api.Traffic, bool) {
+	read := func(r api.Range) (api.Traffic, error) { return rd.records.ReadTraffic(services, r) }
+	return rd.shareTraffic(fmt.Sprint(services), length, until, read)
 }
 
 // GroupTraffic is Traffic for the overview. It returns one lane for each list of services, under the list's key.
-func (c *Coordinator) GroupTraffic(
+func (rd *Readings) GroupTraffic(
 	lanes map[string][]string, length time.Duration, until time.Time,
 ) (api.Traffic, bool) {
-	read := func(r api.Range) (api.Traffic, error) { return c.records.ReadGroupTraffic(lanes, r) }
-	return c.shareTraffic(fmt.Sprint(lanes), length, until, read)
+	read := func(r api.Range) (api.Traffic, error) { return rd.records.ReadGroupTraffic(lanes, r) }
+	return rd.shareTraffic(fmt.Sprint(lanes), length, until, read)
 }
 
-func (c *Coordinator) shareTraffic(
+func (rd *Readings) shareTraffic(
 	key string, length time.Duration, until time.Time, read func(api.Range) (api.Traffic, error),
 ) (api.Traffic, bool) {
-	shared := c.overview.traffic.find(fmt.Sprint(key, length, until.Unix()), cachedTraffic)
+	shared := rd.traffic.find(fmt.Sprint(key, length, until.Unix()), cachedTraffic)
 
 	// A reading lasts until the bars would have moved by about a pixel.
-	upkeep := c.node.Timing.Upkeep
+	upkeep := rd.node.Timing.Upkeep
 	maxAge := min(max(shared.last().Length()/720, upkeep/12), records.CompareIntervals*upkeep)
-	return shared.get(maxAge, readInTurn(c, func() (api.Traffic, error) {
+	return shared.get(maxAge, readInTurn(rd, func() (api.Traffic, error) {
 		end := until
 		if end.IsZero() {
 			end = time.Now()
@@ -47,16 +47,16 @@ func (c *Coordinator) shareTraffic(
 }
 
 // IncidentTraffic returns the lanes of an incident, or false if the history has not answered yet.
-func (c *Coordinator) IncidentTraffic(in api.Incident) (api.Traffic, bool) {
-	read := readInTurn(c, func() (api.Traffic, error) { return c.records.ReadIncidentTraffic(in) })
-	return c.overview.traffic.find(in.ID, cachedTraffic).get(c.maxAgeOfMail(in), read)
+func (rd *Readings) IncidentTraffic(in api.Incident) (api.Traffic, bool) {
+	read := readInTurn(rd, func() (api.Traffic, error) { return rd.records.ReadIncidentTraffic(in) })
+	return rd.traffic.find(in.ID, cachedTraffic).get(rd.maxAgeOfMail(in), read)
 }
 
 // Message returns a test message, as records.Records.ReadMessage does. It returns api.ErrUnavailable if the history has
 // not answered yet.
-func (c *Coordinator) Message(service string, sent time.Time, id probes.ID) (api.Message, error) {
-	read := readInTurn(c, func() (foundMessage, error) {
-		m, err := c.records.ReadMessage(service, sent, id)
+func (rd *Readings) Message(service string, sent time.Time, id probes.ID) (api.Message, error) {
+	read := readInTurn(rd, func() (foundMessage, error) {
+		m, err := rd.records.ReadMessage(service, sent, id)
 		if errors.Is(err, api.ErrNotFound) {
 			return foundMessage{err: err}, nil
 		}
@@ -64,7 +64,7 @@ func (c *Coordinator) Message(service string, sent time.Time, id probes.ID) (api
 	})
 
 	key := fmt.Sprint(service, " ", sent.Unix(), id)
-	found, ok := c.overview.messages.find(key, cachedViews).get(c.node.Timing.Upkeep/12, read)
+	found, ok := rd.messages.find(key, cachedViews).get(rd.node.Timing.Upkeep/12, read)
 	if !ok {
 		return api.Message{}, api.ErrUnavailable
 	}
@@ -82,22 +82,22 @@ type foundMessage struct {
 const maxWaitForTurn = 10 * time.Second
 
 // readInTurn returns a function that brings the history up to date, and calls read once no other reading runs.
-func readInTurn[T any](c *Coordinator, read func() (T, error)) func() (T, error) {
+func readInTurn[T any](rd *Readings, read func() (T, error)) func() (T, error) {
 	return func() (value T, err error) {
-		if c.cfg.History == nil {
+		if rd.records.History == nil {
 			return value, records.ErrNoHistory
 		}
-		c.records.Refresh()
+		rd.records.Refresh()
 
 		select {
-		case c.overview.turn <- struct{}{}:
-			defer func() { <-c.overview.turn }()
+		case rd.turn <- struct{}{}:
+			defer func() { <-rd.turn }()
 		case <-time.After(maxWaitForTurn):
 			return value, api.ErrUnavailable
 		}
 
 		if value, err = read(); err != nil {
-			c.node.Log.Warn("cannot read the history for the status page", "err", err)
+			rd.node.Log.Warn("cannot read the history for the status page", "err", err)
 		}
 		return value, err
 	}
