@@ -10,6 +10,8 @@ import (
 	"strings"
 	"text/tabwriter"
 
+	"github.com/mitchellh/go-wordwrap"
+
 	"mailquorum/internal/providers"
 	"mailquorum/probes"
 )
@@ -57,19 +59,8 @@ func (r domainReport) write(w io.Writer) {
 
 // writeWrapped writes an item of a list in lines of about 100 columns.
 func writeWrapped(w io.Writer, bullet, text string) {
-	line := bullet
-	for i, word := range strings.Fields(text) {
-		switch {
-		case i == 0:
-		case len(line)+len(word) >= 100:
-			fmt.Fprintln(w, line)
-			line = strings.Repeat(" ", len(bullet))
-		default:
-			line += " "
-		}
-		line += word
-	}
-	fmt.Fprintln(w, line)
+	lines := wordwrap.WrapString(text, uint(100-len(bullet)))
+	fmt.Fprintln(w, bullet+strings.ReplaceAll(lines, "\n", "\n"+strings.Repeat(" ", len(bullet))))
 }
 
 func (r domainReport) describeGateway() string {

@@ -4,12 +4,12 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"strings"
 	"sync/atomic"
 
 	"mailquorum/internal/cluster/bundle"
 	"mailquorum/internal/cluster/wire"
 	"mailquorum/internal/config"
+	"mailquorum/internal/plaintext"
 	"mailquorum/internal/roster"
 	"mailquorum/setup"
 )
@@ -289,5 +289,5 @@ func describeRefusal(err error) string {
 	if problems, ok := errors.AsType[config.Problems](err); ok {
 		text = fmt.Sprintf("line %d: %s", problems[0].Line, problems[0].Text)
 	}
-	return strings.ToValidUTF8(text[:min(len(text), wire.MaxRefusal)], "")
+	return plaintext.ShortenBytes(text, wire.MaxRefusal, "")
 }

@@ -13,6 +13,8 @@ import (
 	"text/tabwriter"
 	"time"
 
+	"github.com/mitchellh/go-wordwrap"
+
 	"mailquorum/coordinator/incident"
 	"mailquorum/internal/api"
 	"mailquorum/internal/decision/vote"
@@ -344,18 +346,7 @@ func (s *story) printBlock(text string) {
 }
 
 // wrap breaks a text into lines of at most lineWidth columns. The first begins with first, and the others with margin.
-func wrap(first, margin, text string) (lines string) {
-	line := first
-	for i, word := range strings.Fields(text) {
-		switch {
-		case i == 0:
-			line += word
-		case len([]rune(line+" "+word)) > lineWidth:
-			lines += line + "\n"
-			line = margin + word
-		default:
-			line += " " + word
-		}
-	}
-	return lines + line + "\n"
+func wrap(first, margin, text string) string {
+	lines := wordwrap.WrapString(strings.Join(strings.Fields(text), " "), uint(lineWidth-len([]rune(margin))))
+	return first + strings.ReplaceAll(lines, "\n", "\n"+margin) + "\n"
 }

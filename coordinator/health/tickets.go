@@ -7,6 +7,7 @@ import (
 
 	"mailquorum/coordinator/records/store"
 	"mailquorum/internal/api"
+	"mailquorum/internal/instant"
 	"mailquorum/internal/wording"
 )
 
@@ -41,9 +42,9 @@ func ListTickets(jobs []store.Job, receipts []store.Receipt) []Ticket {
 
 		t := byAlert[id.Alert]
 		t.Alert = id.Alert
-		t.Opened = earliest(t.Opened, at)
+		t.Opened = instant.Earliest(t.Opened, at)
 		if id.Action == store.Resolve {
-			t.Resolved = earliest(t.Resolved, at)
+			t.Resolved = instant.Earliest(t.Resolved, at)
 		}
 		if isOwn {
 			t.HasTrigger = t.HasTrigger || id.Action == store.Trigger
@@ -59,14 +60,6 @@ func ListTickets(jobs []store.Job, receipts []store.Receipt) []Ticket {
 		note(r.JobID, r.Seen, false)
 	}
 	return slices.SortedFunc(maps.Values(byAlert), func(a, b Ticket) int { return a.Alert.Compare(b.Alert) })
-}
-
-// earliest returns t, unless known is set and earlier.
-func earliest(known, t time.Time) time.Time {
-	if !known.IsZero() && known.Before(t) {
-		return known
-	}
-	return t
 }
 
 // Change opens or resolves a ticket.
@@ -120,7 +113,7 @@ func (tr *Tracker) followTickets(now time.Time, v View, found causes, tickets []
 		case c.isKnown() && !t.HasTrigger:
 			changes = append(changes, c.trigger(t.Alert, t.Opened))
 		case !mayLast:
-			overSince[t.Alert] = earliest(tr.overSince[t.Alert], now)
+			overSince[t.Alert] = instant.Earliest(tr.overSince[t.Alert], now)
 			if now.Sub(overSince[t.Alert]) >= resolveAfter {
 				changes = append(changes, v.resolve(t.Alert, now))
 			}
@@ -147,7 +140,7 @@ func (tr *Tracker) openTickets(now time.Time, cluster string, found causes, tick
 			continue
 		}
 
-		wrongSince[subject] = earliest(tr.wrongSince[subject], now)
+		wrongSince[subject] = instant.Earliest(tr.wrongSince[subject], now)
 		alert := api.AlertID{Cluster: cluster, Subject: subject, Epoch: 1}
 		switch {
 		case now.Sub(wrongSince[subject]) < openAfter && !c.isDue:

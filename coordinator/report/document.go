@@ -13,6 +13,8 @@ import (
 	"sync"
 	"time"
 	"unicode"
+
+	"mailquorum/internal/plaintext"
 )
 
 // Document is an incident report or an SLA report, independent of its format.
@@ -210,12 +212,10 @@ func writeTableRow(b *bytes.Buffer, cells []string) {
 // escapeMarkdown keeps text from being read as markup, and on one line.
 func escapeMarkdown(s string) string {
 	var b strings.Builder
-	for _, r := range s {
+	for _, r := range plaintext.Printable(s, '\n', '\t') {
 		switch {
 		case r == '\n' || r == '\t':
 			b.WriteByte(' ')
-		case !unicode.IsPrint(r):
-			b.WriteByte('?')
 		case strings.ContainsRune("\\`*_[]<>|#", r):
 			b.WriteByte('\\')
 			b.WriteRune(r)
@@ -231,11 +231,4 @@ func formatTime(t time.Time) string {
 		return "-"
 	}
 	return t.UTC().Format("2006-01-02 15:04:05")
-}
-
-func formatCount(n int, one, many string) string {
-	if n == 1 {
-		return "1 " + one
-	}
-	return fmt.Sprintf("%d %s", n, many)
 }

@@ -7,6 +7,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/dustin/go-humanize/english"
+
 	"mailquorum/coordinator/records/history"
 	"mailquorum/internal/api"
 	"mailquorum/internal/decision/blame"
@@ -107,7 +109,7 @@ func (f *Findings) DescribeHosts() (sentences []string) {
 		heldElsewhere := "none was"
 		if n := whole.held - hosts[host].held; n > 0 {
 			held = fmt.Sprintf("%d of %d", hosts[host].held, whole.held)
-			heldElsewhere = formatCount(n, "was", "were")
+			heldElsewhere = english.Plural(n, "was", "were")
 		}
 
 		elsewhere := "its other servers"

@@ -12,6 +12,7 @@ import (
 	"golang.org/x/net/html/charset"
 
 	"mailquorum/internal/api"
+	"mailquorum/internal/instant"
 )
 
 // maxDepth limits the nesting of XML elements.
@@ -137,7 +138,7 @@ func (it item) toEntry(now time.Time) entry {
 		title:  title,
 		link:   it["link"],
 		kind:   api.NoticeAdvisory,
-		posted: earlier(cmp.Or(published, updated), findFirstPost(text, updated)),
+		posted: instant.Earliest(cmp.Or(published, updated), findFirstPost(text, updated)),
 		ended:  updated,
 		isOver: has(endedStage),
 		topic:  text,

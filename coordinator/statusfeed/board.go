@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"mailquorum/internal/api"
+	"mailquorum/internal/instant"
 	"mailquorum/internal/providers"
 	"mailquorum/probes"
 )
@@ -133,7 +134,7 @@ func (f *feedState) update(now time.Time, notices []api.ProviderNotice) {
 	for i, n := range notices {
 		listed[n.ID] = now
 		if k := indexOf(f.notices, n.ID); k >= 0 {
-			notices[i].Posted = earlier(n.Posted, f.notices[k].Posted)
+			notices[i].Posted = instant.Earliest(n.Posted, f.notices[k].Posted)
 		}
 	}
 

@@ -15,6 +15,8 @@ import (
 	"golang.org/x/net/publicsuffix"
 
 	"mailquorum/internal/api"
+	"mailquorum/internal/instant"
+	"mailquorum/internal/plaintext"
 )
 
 const (
@@ -53,9 +55,10 @@ func isAboutMail(title, topic string) bool {
 // It cleans them, and resolves their links against the address of the feed.
 func selectNotices(entries []entry, feed *url.URL, only []string, now time.Time) (notices []api.ProviderNotice) {
 	for _, e := range entries {
-		topic := strings.ToLower(cut(e.title, maxText) + "\n" + cut(e.topic, maxText))
+		title := plaintext.ShortenBytes(e.title, maxText, "")
+		topic := strings.ToLower(title + "\n" + plaintext.ShortenBytes(e.topic, maxText, ""))
 		isNamed := func(word string) bool { return strings.Contains(topic, strings.ToLower(word)) }
-		if !isAboutMail(cut(e.title, maxText), topic) || len(only) > 0 && !slices.ContainsFunc(only, isNamed) {
+		if !isAboutMail(title, topic) || len(only) > 0 && !slices.ContainsFunc(only, isNamed) {
 			continue
 		}
 
@@ -70,12 +73,12 @@ func selectNotices(entries []entry, feed *url.URL, only []string, now time.Time)
 			Kind:   e.kind,
 			Title:  cmp.Or(cleanTitle(e.title), "A notice without a title"),
 			Link:   cleanLink(e.link, feed),
-			Posted: earlier(e.posted, now),
+			Posted: instant.Earliest(e.posted, now),
 
 			IsOnlyShown: e.isOnlyShown,
 		}
 		if e.isOver {
-			n.Ended = earlier(cmp.Or(e.ended, e.posted), now)
+			n.Ended = instant.Earliest(cmp.Or(e.ended, e.posted), now)
 		}
 		notices = append(notices, n)
 	}
@@ -112,8 +115,6 @@ func compareNotices(a, b api.ProviderNotice) int {
 	return cmp.Or(cmp.Compare(rank(a), rank(b)), b.Posted.Compare(a.Posted), cmp.Compare(a.ID, b.ID))
 }
 
-func cut(s string, n int) string { return s[:min(len(s), n)] }
-
 var simpleID = regexp.MustCompile(`^[A-Za-z0-9]{1,32}$`)
 
 func cleanID(id string) string {
@@ -145,10 +146,7 @@ func plainText(s string) string {
 
 func cleanTitle(title string) string {
 	title = defuse.Replace(addresses.ReplaceAllString(plainText(title), "…"))
-	if runes := []rune(title); len(runes) > maxTitle {
-		return string(runes[:maxTitle-1]) + "…"
-	}
-	return title
+	return plaintext.Shorten(title, maxTitle, "…")
 }
 
 var simpleLink = regexp.MustCompile(`^https://[A-Za-z0-9._~:/?#&=%+,-]{1,300}$`)

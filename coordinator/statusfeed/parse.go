@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"mailquorum/internal/api"
+	"mailquorum/internal/instant"
 	"mailquorum/probes/message"
 )
 
@@ -78,14 +79,6 @@ func parseTime(s string) time.Time {
 	return t
 }
 
-// earlier returns the earlier of two times, of which either may be unset.
-func earlier(a, b time.Time) time.Time {
-	if a.IsZero() || !b.IsZero() && b.Before(a) {
-		return b
-	}
-	return a
-}
-
 type googleIncident struct {
 	ID, Created, End, URI string
 	Description           string                       `json:"external_desc"`
@@ -122,7 +115,7 @@ func parseGoogle(body []byte) (entries []entry, err error) {
 			e.kind = api.NoticeIncident
 		}
 		for _, u := range in.Updates {
-			e.posted = earlier(e.posted, parseTime(u.Created))
+			e.posted = instant.Earliest(e.posted, parseTime(u.Created))
 		}
 		entries = append(entries, e)
 	}
@@ -189,7 +182,7 @@ func parseStatuspage(body []byte) (entries []entry, err error) {
 		}
 		for _, u := range in.Updates {
 			topic = append(topic, u.Body)
-			e.posted = earlier(e.posted, parseTime(u.Created))
+			e.posted = instant.Earliest(e.posted, parseTime(u.Created))
 		}
 		e.topic = strings.Join(topic, "\n")
 		e.posted = cmp.Or(e.posted, parseTime(in.Created)) // an incident can be dated back
@@ -258,7 +251,7 @@ func parseMicrosoft(body []byte) (entries []entry, err error) {
 			e.kind = api.NoticeIncident
 		}
 		for _, post := range issue.Posts {
-			e.posted = earlier(e.posted, parseTime(post.CreatedDateTime))
+			e.posted = instant.Earliest(e.posted, parseTime(post.CreatedDateTime))
 		}
 		e.posted = cmp.Or(e.posted, parseTime(issue.StartDateTime))
 		entries = append(entries, e)

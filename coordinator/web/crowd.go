@@ -68,17 +68,17 @@ type publicServer struct {
 
 // documentKind says how old some documents may be, and how many of them are rendered at a time.
 type documentKind struct {
-	maxAge time.Duration
-	turns  turns
+	maxAge  time.Duration
+	workers workers
 }
 
 // document is the newest rendering of one response.
 type document struct {
-	lock turns // capacity 1
+	lock workers // one
 	last *rendering
 }
 
-func newDocument() *document { return &document{lock: make(turns, 1)} }
+func newDocument() *document { return &document{lock: newWorkers(1)} }
 
 // rendering never changes.
 type rendering struct {
@@ -94,9 +94,9 @@ func newPublicMux(source Source, opt Options, caching string) *http.ServeMux {
 		source:  source,
 		caching: caching,
 		style:   newDocument(),
-		views:   documentKind{viewMaxAge, make(turns, maxViews)},
-		reports: documentKind{slaMaxAge, make(turns, 1)},
-		styles:  documentKind{viewMaxAge, make(turns, 1)},
+		views:   documentKind{viewMaxAge, newWorkers(maxViews)},
+		reports: documentKind{slaMaxAge, newWorkers(1)},
+		styles:  documentKind{viewMaxAge, newWorkers(1)},
 	}
 	s.styleWarnings.Interval = time.Hour
 	s.documents, _ = simplelru.NewLRU[[3]string, *document](maxDocuments, nil) // fails only for a size below 1
@@ -270,13 +270,13 @@ func (s *publicServer) findDocument(key [3]string) *document {
 // read returns a rendering that is young enough, or its error. A failure is kept for viewMaxAge at most. If ctx ends
 // before the rendering has begun, read returns that error, and leaves the work to the next reader.
 func (d *document) read(ctx context.Context, kind documentKind, write func(io.Writer) error) (r *rendering, err error) {
-	err = d.lock.take(ctx, func() error {
+	err = d.lock.run(ctx, func() error {
 		if d.isYoungerThan(kind.maxAge) {
 			r = d.last
 			return r.err
 		}
 
-		return kind.turns.take(ctx, func() error {
+		return kind.workers.run(ctx, func() error {
 			r = render(write)
 			d.last = r
 			return r.err

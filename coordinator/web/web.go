@@ -129,7 +129,7 @@ var templates = sync.OnceValue(func() *template.Template {
 type server struct {
 	Options
 	source         Source
-	readers, pages turns
+	readers, pages workers
 	guard          *login.Guard // of the token
 }
 
@@ -139,7 +139,7 @@ func Handler(source Source, opt Options) http.Handler {
 	if opt.HistoryProblem == nil {
 		opt.HistoryProblem = func() string { return "" }
 	}
-	s := &server{opt, source, make(turns, maxReaders), make(turns, maxPages), login.NewGuard(opt.Log)}
+	s := &server{opt, source, newWorkers(maxReaders), newWorkers(maxPages), login.NewGuard(opt.Log)}
 	mux := http.NewServeMux()
 	mux.Handle("GET /{$}", s.pages.limit(s.showStatus))
 	mux.Handle("GET /incidents/{id...}", s.pages.limit(s.showIncident))

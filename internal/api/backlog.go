@@ -47,7 +47,7 @@ func (b Backlog) IsOver() bool {
 // Plus returns the backlog of the messages of both.
 func (b Backlog) Plus(c Backlog) Backlog {
 	return Backlog{
-		From:        instant.Min(cmp.Or(b.From, c.From), cmp.Or(c.From, b.From)),
+		From:        instant.Earliest(b.From, c.From),
 		Until:       instant.Max(b.Until, c.Until),
 		Accepted:    b.Accepted + c.Accepted,
 		Arrived:     b.Arrived + c.Arrived,

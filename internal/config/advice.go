@@ -12,6 +12,7 @@ import (
 	"mailquorum/internal/duration"
 	"mailquorum/internal/providers"
 	"mailquorum/internal/roster"
+	"mailquorum/internal/wording"
 )
 
 // adviser reads a file that has passed all checks. It only warns, and changes nothing.
@@ -169,7 +170,7 @@ func (c adviser) warnOfUnheardSilences() {
 
 	names := unheard[0].Name
 	if len(unheard) > 1 {
-		names += " or for " + plural(len(unheard)-1, "other service")
+		names += " or for " + wording.Count(len(unheard)-1, "other service")
 	}
 	c.warnf(unheard[0].Routes[0].path,
 		"nobody would be told if the alerts for %s were silenced: list a destination under alerts.ticket", names)
@@ -330,7 +331,7 @@ func (c adviser) warnAboutControls() {
 		}
 		if n := len(c.f.controlsOf(name)); n < 3 {
 			c.warnf(at, "%s: use at least three, in three networks, to distinguish a region's own faults from a provider's. "+
-				"For example: controls: [dns://1.1.1.1, dns://9.9.9.9, dns://208.67.222.222]", plural(n, "control"))
+				"For example: controls: [dns://1.1.1.1, dns://9.9.9.9, dns://208.67.222.222]", wording.Count(n, "control"))
 		}
 	}
 }
@@ -409,7 +410,7 @@ func (f *File) Describe() (facts []string) {
 			alerted += " (with a ticket's severity, because the file has no page)"
 		}
 		team := fmt.Sprintf("%s, in the incidents of %s, quorum %d of %s; alerts go to %s, tickets to %s",
-			plural(len(s.Routes), "route"), s.Provider, quorum.Size(n), plural(n, "region"),
+			wording.Count(len(s.Routes), "route"), s.Provider, quorum.Size(n), wording.Count(n, "region"),
 			alerted, orNobody(s.Alerts.Ticket))
 		teams = append(teams, fact{s.Name, team})
 		speeds = append(speeds, fact{s.Name, f.describeSpeed(s) + s.describeVariants()})

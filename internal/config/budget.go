@@ -11,6 +11,7 @@ import (
 	"mailquorum/internal/duration"
 	"mailquorum/internal/providers"
 	"mailquorum/internal/roster"
+	"mailquorum/internal/wording"
 )
 
 // The daily limits of an account whose file sets none, unless its provider's is lower. They stay below what
@@ -340,11 +341,11 @@ func (l *limit) name() string { return l.account + " " + l.verb }
 func (l *limit) describeVolume() string {
 	if l.perDay == 0 {
 		return fmt.Sprintf("%s %s a day, and more to confirm a failure; it has no limit",
-			l.verb, plural(l.usual(), "message"))
+			l.verb, wording.Count(l.usual(), "message"))
 	}
 	most := l.usual() + l.reserve()*len(l.regions)
 	return fmt.Sprintf("%s %s a day, and at most %d; its daily_limit is %d",
-		l.verb, plural(l.usual(), "message"), most, l.perDay)
+		l.verb, wording.Count(l.usual(), "message"), most, l.perDay)
 }
 
 // intervalOf returns the time between the scheduled canaries of one route, from all regions together.
@@ -423,7 +424,7 @@ func (f *File) describeGroups() (facts []string) {
 
 		s := group[0]
 		facts = append(facts, fmt.Sprintf("provider %s: an outage of the %s mail of all %s %s",
-			s.Provider, s.Path.Direction, plural(len(group), "domain"), f.describeAlertAt(s,
+			s.Provider, s.Path.Direction, wording.Count(len(group), "domain"), f.describeAlertAt(s,
 				time.Duration(float64(roster.Day)/perDay))))
 	}
 	return facts

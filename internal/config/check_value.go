@@ -243,14 +243,6 @@ func listChoices[T ~string](choices []T) string {
 	return listNames(choices[:last]) + " or " + string(choices[last])
 }
 
-// plural formats a count with its noun: "1 route", "2 routes".
-func plural(n int, noun string) string {
-	if n == 1 {
-		return "1 " + noun
-	}
-	return fmt.Sprintf("%d %ss", n, noun)
-}
-
 // domainOf returns the domain of a mail address, in lower case.
 func domainOf(address string) string {
 	return strings.ToLower(address[strings.LastIndex(address, "@")+1:])

@@ -7,8 +7,10 @@ import (
 	"regexp"
 	"slices"
 	"strings"
-	"unicode"
 
+	"github.com/hbollon/go-edlib"
+
+	"mailquorum/internal/plaintext"
 	"mailquorum/internal/secret"
 	"mailquorum/internal/typed"
 )
@@ -155,7 +157,7 @@ func (d *document) annotate(ps Problems) Problems {
 		p := &ps[i]
 		p.File = d.file
 		p.Line = min(p.Line, len(d.lines))
-		p.Text = strings.Map(printable, p.Text)
+		p.Text = plaintext.Printable(p.Text)
 		if p.Line > 0 && i < maxShown {
 			p.excerpt, p.caret = d.excerpt(position{p.Line, p.Column})
 		}
@@ -184,13 +186,6 @@ func (d *document) excerpt(at position) (string, int) {
 	return clip(string(line), maxExcerpt), caret
 }
 
-func printable(r rune) rune {
-	if !unicode.IsPrint(r) {
-		return '?'
-	}
-	return r
-}
-
 // secretField matches a field name that suggests a secret, and the rest of the line.
 var secretField = regexp.MustCompile(
 	`(?i)(?:\bpass(?:word|wd|phrase)?|pwd|secret|token|key)\b["']?[ \t]*[:= ][ \t]*["']?(\S.*)$`)
@@ -200,7 +195,7 @@ var urlPath = regexp.MustCompile(`://[^\s/?]+[/?]([^\s"',}\]]+)`)
 
 // hideSecrets masks URL paths, and cuts the line off at a value that may be a secret.
 func hideSecrets(line string) string {
-	line = strings.Map(printable, strings.ReplaceAll(secret.RedactText(line), "\t", " "))
+	line = plaintext.Printable(strings.ReplaceAll(secret.RedactText(line), "\t", " "))
 	for _, m := range urlPath.FindAllStringSubmatchIndex(line, -1) {
 		line = line[:m[2]] + strings.Repeat("*", m[3]-m[2]) + line[m[3]:]
 	}
@@ -211,13 +206,8 @@ func hideSecrets(line string) string {
 	return strings.TrimRight(line, " ")
 }
 
-// clip shortens s to n characters and appends "...".
-func clip(s string, n int) string {
-	if r := []rune(s); len(r) > n {
-		return string(r[:n]) + "..."
-	}
-	return s
-}
+// clip shortens a text of the file to about n characters.
+func clip(s string, n int) string { return plaintext.Shorten(s, n+3, "...") }
 
 // quote formats a value from the file for a message.
 func quote(s string) string { return fmt.Sprintf("%q", clip(secret.RedactText(s), 80)) }
@@ -227,34 +217,10 @@ func closestMatch(s string, candidates []string) string {
 	best := 1 + min(2, len(s)/3)
 	var found string
 	for _, c := range candidates {
-		if d := editDistance(clip(s, 64), clip(c, 64)); d < best {
+		if d := edlib.OSADamerauLevenshteinDistance(clip(s, 64), clip(c, 64)); d < best {
 			best = d
 			found = c
 		}
 	}
 	return found
-}
-
-// editDistance counts the bytes to insert, delete or replace, and the neighbours to swap, that turn a
-// into b (optimal string alignment).
-func editDistance(a, b string) int {
-	areSwapped := func(i, j int) bool { return a[i-1] == b[j-2] && a[i-2] == b[j-1] }
-
-	d := make([][]int, len(a)+1)
-	for i := range d {
-		d[i] = make([]int, len(b)+1)
-		for j := range d[i] {
-			switch {
-			case i == 0 || j == 0:
-				d[i][j] = i + j
-			case a[i-1] == b[j-1]:
-				d[i][j] = d[i-1][j-1]
-			case i > 1 && j > 1 && areSwapped(i, j):
-				d[i][j] = 1 + min(d[i-2][j-2], d[i-1][j], d[i][j-1])
-			default:
-				d[i][j] = 1 + min(d[i-1][j-1], d[i-1][j], d[i][j-1])
-			}
-		}
-	}
-	return d[len(a)][len(b)]
 }

@@ -2,7 +2,9 @@
 // ticks, and the starts of days.
 package instant
 
-import "time"
+import (
+	"time"
+)
 
 // Max returns the later of two times. The zero time is earlier than any other.
 func Max(a, b time.Time) time.Time {
@@ -15,6 +17,14 @@ func Max(a, b time.Time) time.Time {
 // Min returns the earlier of two times. The zero time is earlier than any other.
 func Min(a, b time.Time) time.Time {
 	if b.Before(a) {
+		return b
+	}
+	return a
+}
+
+// Earliest returns the earlier of two times, of which either may be unset. It is zero only if both are.
+func Earliest(a, b time.Time) time.Time {
+	if a.IsZero() || !b.IsZero() && b.Before(a) {
 		return b
 	}
 	return a

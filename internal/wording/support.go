@@ -5,10 +5,10 @@ import (
 	"slices"
 	"strings"
 	"time"
-	"unicode"
 
 	"mailquorum/internal/api"
 	"mailquorum/internal/duration"
+	"mailquorum/internal/plaintext"
 )
 
 // SupportCase returns plain text to paste into a provider's support case. The report must be about one domain, and
@@ -83,12 +83,7 @@ func supportTime(t time.Time) string { return t.UTC().Format("2006-01-02 15:04:0
 
 // supportLine aligns a value, and keeps a server's text from adding lines or control codes.
 func supportLine(label, value string) string {
-	return fmt.Sprintf("%-17s %s", label+":", strings.Map(func(r rune) rune {
-		if !unicode.IsPrint(r) {
-			return '?'
-		}
-		return r
-	}, value))
+	return fmt.Sprintf("%-17s %s", label+":", plaintext.Printable(value))
 }
 
 func supportAffected(in api.Incident) string {

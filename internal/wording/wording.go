@@ -18,6 +18,8 @@ import (
 	"strings"
 	"unicode"
 	"unicode/utf8"
+
+	"github.com/dustin/go-humanize/english"
 )
 
 // And joins items as in a sentence: "a", "a and b", "a, b and c".
@@ -33,16 +35,9 @@ func join(items []string, conjunction string) string {
 	return strings.Join(items, "")
 }
 
-// Count returns a number with its noun, whose plural must end in s or es: "1 minute", "2 mailboxes".
+// Count returns a number with its noun, whose plural must be regular: "1 minute", "2 mailboxes".
 func Count(n int, noun string) string {
-	switch {
-	case n == 1:
-	case strings.HasSuffix(noun, "x"), strings.HasSuffix(noun, "s"):
-		noun += "es"
-	default:
-		noun += "s"
-	}
-	return fmt.Sprintf("%d %s", n, noun)
+	return fmt.Sprintf("%d %s", n, english.PluralWord(n, noun, ""))
 }
 
 // Capitalize makes a text begin a sentence. It leaves a host name or an address at the start as it is.

@@ -3,12 +3,12 @@ package graph
 import (
 	"cmp"
 	"context"
-	"encoding/base64"
-	"encoding/json"
 	"net/http"
 	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/golang-jwt/jwt/v5"
 
 	"mailquorum/internal/secret"
 	"mailquorum/probes"
@@ -27,14 +27,11 @@ var tenantWideRole = regexp.MustCompile(
 // verify the token, and returns nil for one that is no JWT (RFC 7519). Grants that were made in Exchange, with
 // RBAC for Applications, are not in a token: see TryMailbox.
 func TenantWideRoles(token secret.Secret) []string {
-	parts := strings.Split(token.RevealValue(), ".")
-	if len(parts) != 3 {
-		return nil
+	var claims struct {
+		jwt.RegisteredClaims
+		Roles []string
 	}
-
-	var claims struct{ Roles []string }
-	payload, err := base64.RawURLEncoding.DecodeString(parts[1])
-	if err != nil || json.Unmarshal(payload, &claims) != nil {
+	if _, _, err := jwt.NewParser().ParseUnverified(token.RevealValue(), &claims); err != nil {
 		return nil
 	}
 

@@ -1,7 +1,6 @@
 package oauth
 
 import (
-	"crypto"
 	"crypto/rand"
 	"crypto/rsa"
 	"crypto/sha256"
@@ -15,6 +14,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/golang-jwt/jwt/v5"
+
 	"mailquorum/internal/secret"
 )
 
@@ -26,7 +27,7 @@ type Key struct {
 	Endpoint       string            // the token endpoint that the service account's file names
 
 	id   string // of the service account's key
-	sign func(digest []byte) ([]byte, error)
+	sign func(*jwt.Token) (string, error)
 }
 
 // ParseKey parses the JSON key file of a Google service account, or a certificate and its
@@ -44,10 +45,12 @@ func ParseKey(file secret.Secret) (*Key, error) {
 			"unencrypted RSA key. To convert a PFX file: openssl pkcs12 -nodes -in FILE.pfx -out FILE.pem")
 	}
 
-	return &Key{Certificate: pair.Leaf, sign: func(digest []byte) ([]byte, error) {
-		options := &rsa.PSSOptions{SaltLength: rsa.PSSSaltLengthEqualsHash}
-		return rsa.SignPSS(rand.Reader, private, crypto.SHA256, digest, options)
-	}}, nil
+	return &Key{Certificate: pair.Leaf, sign: signWith(private)}, nil
+}
+
+// signWith holds a key in a function, where printing does not reach it.
+func signWith(private *rsa.PrivateKey) func(*jwt.Token) (string, error) {
+	return func(t *jwt.Token) (string, error) { return t.SignedString(private) }
 }
 
 func parseServiceAccount(text []byte) (*Key, error) {
@@ -74,14 +77,7 @@ func parseServiceAccount(text []byte) (*Key, error) {
 		return nil, invalid
 	}
 
-	return &Key{
-		ServiceAccount: file.Email,
-		Endpoint:       file.Endpoint,
-		id:             file.KeyID,
-		sign: func(digest []byte) ([]byte, error) {
-			return rsa.SignPKCS1v15(nil, private, crypto.SHA256, digest)
-		},
-	}, nil
+	return &Key{ServiceAccount: file.Email, Endpoint: file.Endpoint, id: file.KeyID, sign: signWith(private)}, nil
 }
 
 // assertionLifetime is the most that Microsoft advises. It begins a minute early, for a fast clock.
@@ -96,14 +92,16 @@ func (c Config) assertionForm(now time.Time) (url.Values, error) {
 	k := c.Key
 	from := now.Add(-time.Minute)
 	scope := strings.Join(c.Scopes, " ")
-	claims := map[string]any{"aud": c.Endpoint, "iat": from.Unix(), "exp": from.Add(assertionLifetime).Unix()}
+	claims := jwt.MapClaims{"aud": c.Endpoint, "iat": from.Unix(), "exp": from.Add(assertionLifetime).Unix()}
 
 	if k.Certificate == nil { // the assertion is the grant: RFC 7523 section 2.1
 		claims["iss"] = k.ServiceAccount
 		claims["sub"] = c.Subject
 		claims["scope"] = scope
-		jwt, err := k.signJWT(map[string]any{"alg": "RS256", "typ": "JWT", "kid": k.id}, claims)
-		return url.Values{"grant_type": {"urn:ietf:params:oauth:grant-type:jwt-bearer"}, "assertion": {jwt}}, err
+		token := jwt.NewWithClaims(jwt.SigningMethodRS256, claims)
+		token.Header["kid"] = k.id
+		signed, err := k.sign(token)
+		return url.Values{"grant_type": {"urn:ietf:params:oauth:grant-type:jwt-bearer"}, "assertion": {signed}}, err
 	}
 
 	// It authenticates the client: section 2.2.
@@ -113,25 +111,13 @@ func (c Config) assertionForm(now time.Time) (url.Values, error) {
 	claims["nbf"] = from.Unix()
 
 	digest := sha256.Sum256(k.Certificate.Raw)
-	thumbprint := base64.RawURLEncoding.EncodeToString(digest[:])
-	jwt, err := k.signJWT(map[string]any{"alg": "PS256", "typ": "JWT", "x5t#S256": thumbprint}, claims)
+	token := jwt.NewWithClaims(jwt.SigningMethodPS256, claims)
+	token.Header["x5t#S256"] = base64.RawURLEncoding.EncodeToString(digest[:])
+	signed, err := k.sign(token)
 	return url.Values{
 		"client_id":             {c.ClientID},
 		"scope":                 {scope},
 		"client_assertion_type": {"urn:ietf:params:oauth:client-assertion-type:jwt-bearer"},
-		"client_assertion":      {jwt},
+		"client_assertion":      {signed},
 	}, err
-}
-
-// signJWT returns the compact form of RFC 7515 section 7.1.
-func (k *Key) signJWT(header, claims map[string]any) (string, error) {
-	encode := func(part map[string]any) string {
-		b, _ := json.Marshal(part) // strings and numbers cannot fail
-		return base64.RawURLEncoding.EncodeToString(b)
-	}
-
-	text := encode(header) + "." + encode(claims)
-	digest := sha256.Sum256([]byte(text))
-	signature, err := k.sign(digest[:])
-	return text + "." + base64.RawURLEncoding.EncodeToString(signature), err
 }

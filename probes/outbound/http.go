@@ -7,7 +7,9 @@ import (
 	"net/http"
 	"net/http/httptrace"
 	"net/url"
+	"strconv"
 	"sync/atomic"
+	"time"
 
 	"mailquorum/probes"
 )
@@ -106,4 +108,18 @@ func (t *transport) choose(r *http.Request) (*http.Transport, error) {
 func (t *transport) CloseIdleConnections() {
 	t.direct.CloseIdleConnections()
 	t.proxied.CloseIdleConnections()
+}
+
+// RetryAfter returns the pause that a response asks for, in seconds or by a date (RFC 9110 section 10.2.3). It is at most
+// a day, and 0 without the header.
+func RetryAfter(h http.Header, now time.Time) time.Duration {
+	const day = 24 * time.Hour
+	value := h.Get("Retry-After")
+	if seconds, err := strconv.ParseUint(value, 10, 32); err == nil {
+		return min(time.Duration(seconds)*time.Second, day)
+	}
+	if at, err := http.ParseTime(value); err == nil {
+		return max(0, min(at.Sub(now), day))
+	}
+	return 0
 }

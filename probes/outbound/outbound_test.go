@@ -10,6 +10,7 @@ import (
 	"net/netip"
 	"strings"
 	"testing"
+	"time"
 
 	"mailquorum/probes"
 	"mailquorum/tests/fake/mailsim"
@@ -140,6 +141,18 @@ func TestAMalformedProxyIsNotIgnored(t *testing.T) {
 		t.Setenv("HTTPS_PROXY", setting)
 		if _, err := (Dialer{}).findProxy("example.com:443"); (err == nil) != isValid || err != nil && strings.Contains(err.Error(), "marker") {
 			t.Errorf("%q: %v", setting, err)
+		}
+	}
+}
+
+func TestRetryAfterIsSecondsOrADate(t *testing.T) {
+	now := time.Date(2027, 1, 5, 12, 0, 0, 0, time.UTC)
+	for value, want := range map[string]time.Duration{
+		"90": 90 * time.Second, "Tue, 05 Jan 2027 12:02:00 GMT": 2 * time.Minute, "4000000000": 24 * time.Hour,
+		"": 0, "-5": 0, "soon": 0, "Tue, 05 Jan 2027 11:00:00 GMT": 0,
+	} {
+		if got := RetryAfter(http.Header{"Retry-After": {value}}, now); got != want {
+			t.Errorf("%q asks for %v, want %v", value, got, want)
 		}
 	}
 }

@@ -10,6 +10,7 @@ import (
 
 	"mailquorum/coordinator/notify"
 	"mailquorum/coordinator/notify/post"
+	"mailquorum/internal/plaintext"
 )
 
 // Format returns the body of the request for an event, which is sent as JSON.
@@ -88,9 +89,4 @@ func formatLinks(links []notify.Link, escape func(string) string) string {
 }
 
 // cut shortens a text to at most n bytes.
-func cut(s string, n int) string {
-	if len(s) <= n {
-		return s
-	}
-	return strings.ToValidUTF8(s[:n-3], "") + "…"
-}
+func cut(s string, n int) string { return plaintext.ShortenBytes(s, n, "…") }

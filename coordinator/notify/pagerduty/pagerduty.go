@@ -23,6 +23,7 @@ import (
 	"mailquorum/coordinator/notify/post"
 	"mailquorum/coordinator/records/store"
 	"mailquorum/internal/api"
+	"mailquorum/internal/plaintext"
 	"mailquorum/internal/secret"
 	"mailquorum/probes"
 )
@@ -173,7 +174,7 @@ func newPayload(summary, source string, at time.Time, details map[string]any) pa
 	})
 
 	return payload{
-		Summary:   truncate(cmp.Or(summary, "mailquorum"), MaxSummary),
+		Summary:   plaintext.Shorten(cmp.Or(summary, "mailquorum"), MaxSummary, "…"),
 		Source:    cmp.Or(source, "mailquorum"),
 		Timestamp: at.UTC().Format(time.RFC3339),
 		Details:   kept,
@@ -187,7 +188,7 @@ func (d *Destination) post(ctx context.Context, path string, r request) error {
 	}
 
 	r.RoutingKey = d.cfg.RoutingKey.RevealValue()
-	r.DedupKey = truncate(r.DedupKey, MaxKey)
+	r.DedupKey = plaintext.Shorten(r.DedupKey, MaxKey, "…")
 	r.Links = slices.Clone(r.Links)
 	for i := range r.Links {
 		r.Links[i].Kind = "" // the API has no such field
@@ -204,14 +205,6 @@ func (d *Destination) post(ctx context.Context, path string, r request) error {
 		return &notify.Error{Err: errors.New("HTTP success, but not PagerDuty's answer")}
 	}
 	return nil
-}
-
-// truncate shortens s to n characters.
-func truncate(s string, n int) string {
-	if r := []rune(s); len(r) > n {
-		return string(r[:n-1]) + "…"
-	}
-	return s
 }
 
 // limiter keeps this process below its share of MaxCalls in any minute.

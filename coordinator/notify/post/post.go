@@ -155,7 +155,7 @@ func (c *Client) Post(ctx context.Context, header http.Header, body []byte) ([]b
 		}
 	}
 
-	e := &notify.Error{IsAnswer: true, RetryAfter: parseRetryAfter(resp.Header.Get("Retry-After"))}
+	e := &notify.Error{IsAnswer: true, RetryAfter: outbound.RetryAfter(resp.Header, time.Now())}
 	switch {
 	case status == http.StatusTooManyRequests,
 		status == http.StatusServiceUnavailable && c.refusesWith503:
@@ -199,18 +199,6 @@ func hasNotLeft(err error) bool {
 	isUnconnected := ok && op.Op == "dial"
 	isBlocked := errors.Is(err, outbound.ErrForbidden) || probes.IsProxyFailure(err)
 	return isUnconnected || isBlocked || probes.HintOfTLS(err) != ""
-}
-
-// parseRetryAfter parses seconds or a date (RFC 9110 section 10.2.3). It returns 0 for an
-// invalid value, and at most a day.
-func parseRetryAfter(v string) time.Duration {
-	if s, err := strconv.Atoi(v); err == nil {
-		return time.Duration(max(0, min(s, 24*3600))) * time.Second
-	}
-	if at, err := http.ParseTime(v); err == nil {
-		return max(0, min(time.Until(at), 24*time.Hour))
-	}
-	return 0
 }
 
 // fail sets the cause of e to err, with secrets removed.

@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/cenkalti/backoff/v7"
 	"github.com/hashicorp/memberlist"
 	"golang.org/x/time/rate"
 )
@@ -77,10 +78,13 @@ func (l *link) isSlow() bool {
 // keepLink dials a listening peer whenever there is no link to it, until the mesh closes. It logs each
 // reason for a failure once, until the peer is reached.
 func (m *Mesh) keepLink(p *peer) {
-	first := maxRedial / 32
+	// Each pause lies between half of a limit and the limit, which doubles up to maxRedial.
+	pauses := backoff.ExponentialBackOff{
+		InitialInterval: maxRedial / 32 * 3 / 4, MaxInterval: maxRedial * 3 / 4, Multiplier: 2, RandomizationFactor: 1.0 / 3,
+	}
 	logged := map[string]bool{}
 	var lastDial time.Duration // how long the last one took, if it succeeded
-	for wait := first; m.ctx.Err() == nil; wait = min(2*wait, maxRedial) {
+	for m.ctx.Err() == nil {
 		// Both dial, and links that open at the same moment close each other. A fixed head start could be just what the
 		// other's slow lookup takes, so a part of it is random.
 		if m.self.isListening() && m.cfg.Name > p.Name {
@@ -91,7 +95,7 @@ func (m *Mesh) keepLink(p *peer) {
 			clear(logged)
 			<-l.ended
 			m.sleep(maxRedial / 8)
-			wait = first
+			pauses.Reset()
 			continue
 		}
 
@@ -113,9 +117,9 @@ func (m *Mesh) keepLink(p *peer) {
 		}
 
 		if time.Since(began) > 2*timeout {
-			wait = first
+			pauses.Reset()
 		}
-		pause := wait/2 + rand.N(wait/2)
+		pause := pauses.NextBackOff()
 		if err != nil {
 			pause -= time.Since(began) // a dial that timed out has waited already
 		}

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"mailquorum/internal/decision/vote"
+	"mailquorum/internal/plaintext"
 	"mailquorum/probes"
 )
 
@@ -58,10 +59,4 @@ func (r *NodeState) ChangesByService() (changes map[int][]vote.Change) {
 }
 
 // clip returns a text as printable ASCII of at most n bytes.
-func clip(s string, n int) string {
-	s = probes.Clean(s)
-	if len(s) > n {
-		return s[:n-3] + "..."
-	}
-	return s
-}
+func clip(s string, n int) string { return plaintext.ShortenBytes(probes.Clean(s), n, "...") }

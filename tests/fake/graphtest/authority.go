@@ -142,7 +142,7 @@ func (a *Authority) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		token := "token-" + rand.Text()
 		if roles := a.Roles.Load(); roles != nil {
 			encode := base64.RawURLEncoding.EncodeToString
-			token = encode([]byte(`{"typ":"JWT"}`)) + "." +
+			token = encode([]byte(`{"typ":"JWT","alg":"RS256"}`)) + "." +
 				encode(must(json.Marshal(map[string]any{"roles": *roles}))) + "." + token
 		}
 		a.issued.Store(token, time.Now().Add(lifetime))
