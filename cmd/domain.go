@@ -75,7 +75,7 @@ func addDomains(cmd *cobra.Command, o wizard.DomainAdd, names []string, file str
 	var all []wizard.Candidate
 	var faults []string
 	if file != "" {
-		if all, faults, err = readDomainFile(file); err != nil {
+		if all, faults, err = readDomainFile(file, cmd.ErrOrStderr()); err != nil {
 			return err
 		}
 	}

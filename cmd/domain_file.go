@@ -17,6 +17,7 @@ import (
 
 	"mailquorum/cmd/wizard"
 	"mailquorum/internal/config"
+	"mailquorum/internal/typed"
 )
 
 // This file reads a list of domains with their titles, as a spreadsheet or an editor saves it.
@@ -25,13 +26,18 @@ import (
 const maxListedDomains = 1000
 
 // readDomainFile returns each domain of a file once, and a sentence for each row that has none.
-func readDomainFile(path string) (all []wizard.Candidate, faults []string, err error) {
+func readDomainFile(path string, warnings io.Writer) (all []wizard.Candidate, faults []string, err error) {
 	content, err := config.ReadFile(path)
 	if err == nil {
 		all, faults, err = parseDomainList(content)
 		if err != nil {
 			err = fmt.Errorf("%s: %w", path, err)
 		}
+	}
+
+	if err == nil && !utf8.Valid(content) {
+		fmt.Fprintf(warnings, "%s is not in UTF-8, so it is read as Western European (Windows-1252). "+
+			"For other alphabets, save it as CSV UTF-8.\n", path)
 	}
 
 	for i, fault := range faults {
@@ -48,6 +54,9 @@ var (
 )
 
 func parseDomainList(content []byte) (all []wizard.Candidate, faults []string, err error) {
+	if typed.IsUnmarkedUTF16(string(content)) {
+		return nil, nil, errors.New("this looks like UTF-16 without a byte order mark: save it as UTF-8")
+	}
 	if bytes.ContainsRune(content, 0) {
 		return nil, nil, errors.New("this is not a text file: save the sheet as CSV")
 	}
@@ -58,38 +67,42 @@ func parseDomainList(content []byte) (all []wizard.Candidate, faults []string, e
 	text := strings.NewReplacer("\r\n", "\n", "\r", "\n").Replace(string(content))
 	text = separatorLine.ReplaceAllString(text, "\n")
 
-	// No domain contains a separator, so the right one finds the most domains, and then the fewest faults.
-	var best domainList
+	// No domain contains a separator, so with the right one the most rows begin with a domain, and the fewest have faults.
+	var best *domainList
 	for _, separator := range ",;\t" {
-		list, failure := readRows(text, separator)
-		if failure == nil && cmp.Or(len(list.all)-len(best.all), len(best.faults)-len(list.faults)) > 0 {
+		list := readRows(text, separator)
+		if best == nil || cmp.Or(list.named-best.named, best.countFaults()-list.countFaults()) > 0 {
 			best = list
 		}
-		err = cmp.Or(err, failure)
 	}
 
-	if best.all == nil {
-		return nil, nil, cmp.Or(err, errors.New("no row begins with a domain: expected one in each row, and perhaps its title"))
+	switch {
+	case best.err != nil:
+		return nil, nil, best.err
+	case best.named == 0:
+		return nil, nil, errors.New("no row begins with a domain: put the domains first, or head their column with the word domain")
 	}
 	return best.all, best.faults, nil
 }
 
-func readRows(text string, separator rune) (domainList, error) {
-	list := domainList{domainColumn: 0, titleColumn: 1}
+func readRows(text string, separator rune) *domainList {
+	list := &domainList{domainColumn: 0, titleColumn: 1}
 	rows := csv.NewReader(strings.NewReader(text))
 	rows.Comma, rows.Comment, rows.FieldsPerRecord, rows.TrimLeadingSpace = separator, '#', -1, separator != '\t'
 	for {
 		cells, err := rows.Read()
 		if errors.Is(err, io.EOF) {
-			return list, nil
+			return list
 		}
 		if err != nil {
-			return list, err
+			list.err = err
+			return list
 		}
 
 		line, _ := rows.FieldPos(0)
 		if list.addRow(line, cells); len(list.all)+len(list.faults) > maxListedDomains {
-			return list, fmt.Errorf("it has more than %d rows", maxListedDomains)
+			list.err = fmt.Errorf("it has more than %d rows", maxListedDomains)
+			return list
 		}
 	}
 }
@@ -101,6 +114,16 @@ type domainList struct {
 
 	all    []wizard.Candidate
 	faults []string
+	named  int   // rows that have a domain, with or without a fault
+	err    error // has ended the reading
+}
+
+// countFaults counts an error as more than any number of faults.
+func (l *domainList) countFaults() int {
+	if l.err != nil {
+		return 2 * maxListedDomains
+	}
+	return len(l.faults)
 }
 
 func (l *domainList) addRow(line int, cells []string) {
@@ -120,6 +143,10 @@ func (l *domainList) addRow(line int, cells []string) {
 	name, title := cell(l.domainColumn), cell(l.titleColumn)
 	domain, err := domainArgument([]string{name})
 	known := slices.IndexFunc(l.all, func(c wizard.Candidate) bool { return c.Domain == domain })
+	if err == nil {
+		l.named++
+	}
+
 	switch {
 	case strings.Join(cells, "") == "":
 	case slices.ContainsFunc(cells, domainHeading.MatchString) && err != nil:

@@ -1,12 +1,19 @@
 package cmd
 
 import (
+	"cmp"
 	"encoding/csv"
 	"encoding/json"
 	"fmt"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
+
+	"golang.org/x/text/encoding"
+	"golang.org/x/text/encoding/charmap"
+	"golang.org/x/text/encoding/unicode"
 
 	"mailquorum/internal/api"
 	"mailquorum/tests/cluster"
@@ -60,14 +67,18 @@ func TestListsOfDomainsAsPeopleSaveThem(t *testing.T) {
 		"a.test;M\xfcller, Ltd\rb.test\r":                                        both,
 		"sep=;\nA.Test. ; Müller,\u00a0Ltd \n\n# left\nb.test\na.test\n":         both,
 		"Our customers, 2027\n\nNo;Name;Domain\n1;Müller, Ltd;a.test\n2;;b.test": both,
-		"müller.test":                "[{xn--mller-kva.test }] []",
-		"a.test,Müller, Ltd\nb.test": "[{b.test }] [line 1: a.test has more than a title",
-		"a.test\nann@b.test\n":       `[{a.test }] [line 2: "ann@b.test" is not a domain]`,
-		"a.test,One\na.test,Two":     "[{a.test One}] [line 2: a.test is listed twice",
-		"a.test,\"One\nb.test,Two":   "extraneous or missing",
-		"PK\x03\x04\x00":             "save the sheet as CSV",
-		"":                           "no row begins with a domain",
-		strings.Repeat("x\n", 2000):  "more than 1000 rows",
+		"müller.test":                            "[{xn--mller-kva.test }] []",
+		"a.test,Müller, Ltd\nb.test":             "[{b.test }] [line 1: a.test has more than a title",
+		"a.test\nann@b.test\n":                   `[{a.test }] [line 2: "ann@b.test" is not a domain]`,
+		"a.test,One\na.test,Two":                 "[{a.test One}] [line 2: a.test is listed twice",
+		"a.test,\"One\nb.test,Two":               "extraneous or missing",
+		"Müller,a.test\n\"Smith, Jones\",b.test": "put the domains first",
+		"a.test,One,x\nb.test,\"Two, Ltd\",y":    "[] [line 1: a.test has more than a title",
+		"a.test;One\nb.test;\"Two\nc.test;Three": "extraneous or missing",
+		"a\x00.\x00t\x00":                        "UTF-16 without",
+		"PK\x03\x04\x00":                         "save the sheet as CSV",
+		"":                                       "no row begins with a domain",
+		strings.Repeat("x\n", 2000):              "more than 1000 rows",
 	} {
 		all, faults, err := parseDomainList([]byte(text))
 		got := fmt.Sprint(all, " ", faults)
@@ -76,6 +87,29 @@ func TestListsOfDomainsAsPeopleSaveThem(t *testing.T) {
 		}
 		if !strings.Contains(got, want) {
 			t.Errorf("%.80q reads as %s, want %s", text, got, want)
+		}
+	}
+}
+
+func TestAListOfDomainsInEachEncoding(t *testing.T) {
+	const text = "Domain\tTitle\r\nmüller.test\tMüller – Söhne\r\n"
+	for name, e := range map[string]encoding.Encoding{
+		"UTF-8": unicode.UTF8, "UTF-8 with a mark": unicode.UTF8BOM, "Windows-1252": charmap.Windows1252,
+		"UTF-16LE": unicode.UTF16(unicode.LittleEndian, unicode.UseBOM), "UTF-16BE": unicode.UTF16(unicode.BigEndian, unicode.UseBOM),
+	} {
+		content, err := e.NewEncoder().String(text)
+		path := filepath.Join(t.TempDir(), "domains.csv")
+		if err := cmp.Or(err, os.WriteFile(path, []byte(content), 0o600)); err != nil {
+			t.Fatal(err)
+		}
+
+		var warnings strings.Builder
+		all, faults, err := readDomainFile(path, &warnings)
+		if got := fmt.Sprint(all, faults, err); got != "[{xn--mller-kva.test Müller – Söhne}] [] <nil>" {
+			t.Errorf("%s reads as %s", name, got)
+		}
+		if strings.Contains(warnings.String(), "Windows-1252") != (name == "Windows-1252") {
+			t.Errorf("%s gives the warning %q", name, &warnings)
 		}
 	}
 }

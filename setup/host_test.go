@@ -2,11 +2,13 @@ package setup
 
 import (
 	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
 
 	"golang.org/x/sys/unix"
+	"golang.org/x/text/encoding/unicode"
 
 	"mailquorum/internal/cluster/wire"
 	"mailquorum/internal/config"
@@ -64,6 +66,33 @@ func TestAPipeInTheStateDoesNotBlock(t *testing.T) {
 
 	if _, err := h.ReadState(); err == nil || !strings.Contains(err.Error(), "not a regular file") {
 		t.Error(err)
+	}
+}
+
+func TestAnInvitationAsPeopleSaveIt(t *testing.T) {
+	key, members := roster.GenerateKey(), Membership{}
+	members.invite(key, "us", time.Now(), time.Hour)
+	members.invite(key, "sa", time.Now(), time.Hour)
+	clean := string(newInvitation(must(Plan(nil, readDraft(t, clusterFile, clusterSecrets), members, key)), key, "us").Encode())
+	windows := strings.ReplaceAll(clean, "\n", "\r\n")
+
+	for _, c := range []struct{ name, content, want string }{
+		{"Notepad", "\ufeff" + windows, clean},
+		{"PowerShell", must(unicode.UTF16(unicode.LittleEndian, unicode.UseBOM).NewEncoder().String(windows)), clean},
+		{"one line", strings.ReplaceAll(clean, "\n", " "), clean},
+		{"cut short", clean[:len(clean)/2], "incomplete, or has been edited"},
+		{"pasted from a chat", "```\n" + clean + "```\n", "incomplete, or has been edited"},
+		{"another file", clusterFile, "not an invitation"},
+	} {
+		path := filepath.Join(t.TempDir(), "us.join")
+		if err := os.WriteFile(path, []byte(c.content), 0o600); err != nil {
+			t.Fatal(err)
+		}
+
+		inv, err := ReadInvitationFile(path)
+		if err == nil && string(inv.Encode()) != c.want || err != nil && !strings.Contains(err.Error(), c.want) {
+			t.Errorf("%s: got %v, want %.80q", c.name, err, c.want)
+		}
 	}
 }
 

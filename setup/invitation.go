@@ -1,6 +1,7 @@
 package setup
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
@@ -64,6 +65,9 @@ func (inv *Invitation) Encode() []byte {
 func DecodeInvitation(content []byte) (*Invitation, error) {
 	var c invitationFileContent
 	if json.Unmarshal(content, &c) != nil || c.Format == 0 {
+		if bytes.Contains(content, []byte("mailquorum_join")) {
+			return nil, errors.New("the invitation is incomplete, or has been edited: copy the file again, unchanged")
+		}
 		return nil, errors.New("this is not an invitation, or it is incomplete: `mailquorum region add` writes one")
 	}
 	if c.Format != invitationFormat {

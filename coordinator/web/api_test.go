@@ -132,7 +132,7 @@ func TestReports(t *testing.T) {
 func TestTheChosenMonthKeepsTheDomain(t *testing.T) {
 	w := httptest.NewRecorder()
 	Handler(outage(), Options{Reports: shelf{}}).ServeHTTP(w,
-		httptest.NewRequest("GET", "/sla/2026-02?period=2026-Q3&domain=a.test", nil))
+		httptest.NewRequest("GET", "/sla/2026-02?period=2026-Q3&domain=A.Test.", nil))
 	if got, want := w.Header().Get("Location"), "./2026-Q3?domain=a.test"; got != want {
 		t.Errorf("choosing a period answers %d with the location %q, want a redirect to %q", w.Code, got, want)
 	}

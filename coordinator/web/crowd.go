@@ -25,6 +25,7 @@ import (
 
 	"mailquorum/coordinator/report"
 	"mailquorum/internal/api"
+	"mailquorum/internal/typed"
 )
 
 // A crowd must not slow the coordinator down. So each public document is rendered once for all
@@ -156,8 +157,8 @@ func (s *publicServer) addSignpost(mux *http.ServeMux) {
 	}
 }
 
-// domainOf returns the domain of a request's path, which people type in any case of letters.
-func domainOf(r *http.Request) string { return strings.ToLower(r.PathValue("domain")) }
+// domainOf returns the domain of a request's path, however it was typed.
+func domainOf(r *http.Request) string { return typed.Name(r.PathValue("domain")) }
 
 func writePage(w io.Writer, v publicView) error {
 	return templates().ExecuteTemplate(w, "public.tmpl", v)

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"mailquorum/internal/api"
+	"mailquorum/internal/typed"
 	"mailquorum/internal/wording"
 )
 
@@ -45,7 +46,9 @@ func (s *server) describeOverview(
 ) *overviewPart {
 	view = view.with(cmp.Or(view.period, periods[0]), view.At)
 	wanted := strings.ToLower(view.Find[strings.LastIndex(view.Find, "@")+1:]) // people paste a user's address
-	isFound := func(d api.Domain) bool { return strings.Contains(strings.ToLower(d.Name+" "+s.ownTitle(d)), wanted) }
+	isFound := func(d api.Domain) bool {
+		return strings.Contains(strings.ToLower(d.Name+" "+s.ownTitle(d)), wanted) || d.Name == typed.Name(wanted)
+	}
 	found := slices.DeleteFunc(slices.Clone(domains), func(d api.Domain) bool { return !isFound(d) })
 
 	p := &overviewPart{lanesCard: lanesCard{View: view}, Domains: len(domains), Found: len(found)}

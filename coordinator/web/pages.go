@@ -43,7 +43,7 @@ func (f frame) Reload() string { return "30; url=?" + f.query }
 func (s *server) newFrame(r *http.Request, st api.Status) frame {
 	f := frame{Site: "mailquorum", Now: st.Now, Root: rootOf(r), User: userOf(r), Done: s.confirmForm(r, st)}
 	f.query = r.URL.Query().Encode()
-	f.PageDomain = strings.ToLower(r.URL.Query().Get("domain"))
+	f.PageDomain = queriedDomain(r)
 	return f
 }
 

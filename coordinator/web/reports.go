@@ -10,12 +10,13 @@ import (
 
 	"mailquorum/coordinator/report"
 	"mailquorum/internal/api"
+	"mailquorum/internal/typed"
 )
 
 // This file serves the reports, to browsers and through the API. Each but the bug report takes ?domain=NAME.
 
 func (s *server) readReport(r *http.Request) (api.Report, error) {
-	return s.Reports.Report(r.PathValue("id"), r.FormValue("domain"))
+	return s.Reports.Report(r.PathValue("id"), queriedDomain(r))
 }
 
 func (s *server) getReport(w http.ResponseWriter, r *http.Request) error {
@@ -39,7 +40,7 @@ func (s *server) getSupportCase(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	text, err := report.WriteSupportCase(facts, r.FormValue("provider"))
+	text, err := report.WriteSupportCase(facts, typed.Name(r.FormValue("provider")))
 	if err != nil {
 		return err
 	}
@@ -54,7 +55,7 @@ func (s *server) showSupportCase(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	d, err := report.NewSupportPage(facts, r.FormValue("provider"))
+	d, err := report.NewSupportPage(facts, typed.Name(r.FormValue("provider")))
 	if err != nil {
 		return err
 	}
@@ -62,13 +63,13 @@ func (s *server) showSupportCase(w http.ResponseWriter, r *http.Request) error {
 }
 
 func (s *server) getCanaries(w http.ResponseWriter, r *http.Request) error {
-	write, err := s.Reports.Canaries(r.PathValue("id"), r.FormValue("domain"))
+	write, err := s.Reports.Canaries(r.PathValue("id"), queriedDomain(r))
 	if err != nil {
 		return err
 	}
 
 	w.Header().Set("Content-Type", "text/csv; charset=utf-8")
-	name := strings.TrimSuffix(strings.ReplaceAll(r.PathValue("id"), "/", "-")+"-"+r.FormValue("domain"), "-")
+	name := strings.TrimSuffix(strings.ReplaceAll(r.PathValue("id"), "/", "-")+"-"+queriedDomain(r), "-")
 	w.Header().Set("Content-Disposition",
 		mime.FormatMediaType("attachment", map[string]string{"filename": "test-messages-" + name + ".csv"}))
 	if write(w) != nil {
@@ -81,8 +82,11 @@ func (s *server) getBugReport(w http.ResponseWriter, r *http.Request) error {
 	if s.BugReport == nil {
 		return api.ErrNotFound
 	}
-	since, err := time.ParseDuration(r.FormValue("since"))
-	if err != nil || since <= 0 {
+	since, err := typed.Duration(r.FormValue("since"))
+	if err != nil {
+		return fmt.Errorf("%w: since: %v", api.ErrInvalid, err)
+	}
+	if since <= 0 {
 		return fmt.Errorf("%w: since: expected a duration such as 2h", api.ErrInvalid)
 	}
 
@@ -103,7 +107,7 @@ func (s *server) readSLA(r *http.Request) (api.Period, []api.SLA, error) {
 	if err != nil {
 		return period, nil, err
 	}
-	accounts, err := s.Reports.SLA(period, r.FormValue("domain"))
+	accounts, err := s.Reports.SLA(period, queriedDomain(r))
 	return period, accounts, err
 }
 
@@ -126,7 +130,7 @@ func (s *server) showSLA(w http.ResponseWriter, r *http.Request) error {
 	}
 
 	d := report.NewSLAReport(period, accounts)
-	d.OfferPeriods(period, r.FormValue("domain"), time.Now().UTC())
+	d.OfferPeriods(period, queriedDomain(r), time.Now().UTC())
 	return showDocument(w, r, d)
 }
 
@@ -136,7 +140,7 @@ func choosePeriod(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	redirect(w, report.WithDomain("./"+period.String(), r.FormValue("domain")))
+	redirect(w, report.WithDomain("./"+period.String(), queriedDomain(r)))
 	return nil
 }
 

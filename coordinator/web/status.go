@@ -8,6 +8,7 @@ import (
 
 	"mailquorum/coordinator/view"
 	"mailquorum/internal/api"
+	"mailquorum/internal/typed"
 	"mailquorum/internal/wording"
 )
 
@@ -74,9 +75,12 @@ type row struct {
 // maxDomainIncidents is how many incidents the status of one domain lists.
 const maxDomainIncidents = 20
 
+// queriedDomain returns the domain that the query names, however it was typed, or "".
+func queriedDomain(r *http.Request) string { return typed.Name(r.URL.Query().Get("domain")) }
+
 // readStatus returns the status of all domains, or of the one that the query names. That has nothing of another.
 func (s *server) readStatus(r *http.Request) (api.Status, error) {
-	domain := strings.ToLower(r.FormValue("domain"))
+	domain := queriedDomain(r)
 	st, err := readOverview(s.source, domain)
 	if err != nil || domain == "" {
 		return st, err

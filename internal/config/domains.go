@@ -159,7 +159,7 @@ func (c expander) checkGateway(domain string, d *Domain) {
 	switch {
 	case d.Gateway == "":
 	case d.Gateway == NoGateway, isBool && isUnquoted && !isOn:
-		c.unquoted = slices.DeleteFunc(c.unquoted, func(path string) bool { return path == at })
+		c.allowUnquoted(at)
 		if d.Bypass != "" {
 			c.warnf(domain+".bypass", "the domain has no gateway to go past, so this is not used: remove it")
 		}

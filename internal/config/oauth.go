@@ -5,9 +5,9 @@ import (
 	"fmt"
 	"net/url"
 	"strings"
-	"time"
 
 	"mailquorum/internal/providers"
+	"mailquorum/internal/typed"
 )
 
 // OAuth says how an account gets its OAuth 2 access tokens. A failure to get one never counts as
@@ -89,8 +89,8 @@ func (c checker) checkCredential(at string, a *Account) {
 	if o.SecretName != "" {
 		c.checkName(at+".secret_name", o.SecretName)
 	}
-	if _, err := time.Parse(time.DateOnly, o.Expires); o.Expires != "" && err != nil {
-		c.errorf(at+".expires", "%s: expected a day such as 2028-03-31", quote(o.Expires))
+	if _, err := typed.Date(o.Expires); o.Expires != "" && err != nil {
+		c.errorf(at+".expires", "%s: %v", quote(o.Expires), err)
 	}
 }
 

@@ -263,7 +263,10 @@ func (c checker) checkSLA(at string, s *SLA) {
 		}
 	}
 
-	if _, err := time.Parse("2006-01", s.Since); err != nil && s.Since != "" {
+	if begin, months, _ := typed.Months(s.Since); months == 1 {
+		s.Since = begin.Format("2006-01")
+		c.allowUnquoted(at + ".since") // YAML takes 11.2026 for a number
+	} else if s.Since != "" {
 		c.errorf(at+".since", "expected a month such as 2026-11")
 	}
 	if s.Zone != "" {

@@ -12,10 +12,12 @@ import (
 	"fmt"
 	"io/fs"
 	"maps"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
 	"unicode"
+	"unicode/utf8"
 
 	"mailquorum/internal/secret"
 	"mailquorum/internal/typed"
@@ -191,11 +193,13 @@ func (l loader) readSecret(at string, need Need) secret.Secret {
 	return secret.Secret{}
 }
 
+var blankLastLines = regexp.MustCompile(`[\r\n]\s*$`)
+
 // CleanSecret trims the final line end, and any empty lines after a secret of one line. It rejects what cannot be a
 // secret. Its error never shows it.
 func CleanSecret(s secret.Secret, multiline bool) (secret.Secret, error) {
 	value := string(typed.Text([]byte(s.RevealValue())))
-	trimmed := strings.TrimRight(value, "\r\n")
+	trimmed := blankLastLines.ReplaceAllString(value, "")
 	if multiline {
 		trimmed = strings.TrimSuffix(strings.TrimSuffix(value, "\n"), "\r")
 	}
@@ -203,6 +207,8 @@ func CleanSecret(s secret.Secret, multiline bool) (secret.Secret, error) {
 	switch value = trimmed; {
 	case value == "":
 		return secret.Secret{}, errors.New("it is empty: write the secret into it")
+	case typed.IsUnmarkedUTF16(value):
+		return secret.Secret{}, errors.New("it looks like UTF-16 without a byte order mark: save it as UTF-8")
 	case strings.Contains(value, "\x00"), !multiline && strings.ContainsAny(value, "\r\n"):
 		return secret.Secret{}, errors.New("it has more than one line: keep only the secret")
 	}
@@ -216,6 +222,8 @@ func DescribePasteError(s secret.Secret) string {
 	switch value := s.RevealValue(); {
 	case strings.TrimSpace(value) != value:
 		return "has a blank at its start or end" + advice
+	case !utf8.ValidString(value):
+		return "is not in UTF-8, and is used as it is. If the login fails, save it as UTF-8"
 	case strings.ContainsFunc(value, func(r rune) bool { return !unicode.IsPrint(r) }):
 		return "has an invisible character, such as a no-break space" + advice
 	}
@@ -256,7 +264,7 @@ func (l loader) loadOAuth(at string, a *NodeAccount, servers string) {
 	}
 	a.Secret = l.readSecret(at, need)
 
-	a.NotAfter, _ = time.Parse(time.DateOnly, a.OAuth.Expires) // zero without one
+	a.NotAfter, _ = typed.Date(a.OAuth.Expires) // zero without one
 	if a.OAuth.Method == WithKey && !a.Secret.Empty() {
 		l.loadSigner(at, a)
 	}

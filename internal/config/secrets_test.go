@@ -28,6 +28,10 @@ func TestCleanSecret(t *testing.T) {
 		{" marker \n", " marker ", ""},
 		{"\xff\xfem\x00a\x00\r\x00\n\x00", "ma", ""},
 		{"\ufeffmarker\r\n\r\n", "marker", ""},
+		{"\xfe\xff\x00m\x00a\x00\n", "ma", ""},
+		{"marker\r", "marker", ""},
+		{"marker\n  \n", "marker", ""},
+		{"m\x00a\x00\r\x00\n\x00", "", "UTF-16"},
 		{"\n", "", "empty"},
 		{"marker\nmarker\n", "", "more than one line"},
 	} {
@@ -37,6 +41,15 @@ func TestCleanSecret(t *testing.T) {
 		} else if err != nil && (!strings.Contains(err.Error(), c.err) || strings.Contains(err.Error(), "marker")) {
 			t.Errorf("%q: got %v, want %q", c.stored, err, c.err)
 		}
+	}
+}
+
+func TestASecretInAnotherEncodingGetsAWarning(t *testing.T) {
+	if flaw := DescribePasteError(secret.New("p\xe4ssword")); !strings.Contains(flaw, "not in UTF-8") {
+		t.Errorf("a secret in Windows-1252 gets the warning %q", flaw)
+	}
+	if flaw := DescribePasteError(secret.New("pässword")); flaw != "" {
+		t.Errorf("a secret in UTF-8 gets the warning %q", flaw)
 	}
 }
 

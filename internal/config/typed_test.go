@@ -14,7 +14,7 @@ domains:
   xn--mller-kva.test: {account: inside, outside: [out], gateway: mimecast, interval: 1h30m}
 providers:
   mimecast:
-    sla: {promise: 99.9}
+    sla: {promise: 99.9, since: 2026-10}
     maintenance: [{from: "2036-12-31 22:00", until: "02:00"}]
 destinations:
   room: {type: slack}
@@ -31,7 +31,7 @@ func meaningOf(t *testing.T, text string) []any {
 		t.Fatal(err)
 	}
 
-	meaning := []any{f.Destinations, f.Alerts, f.History, f.Zone, f.Location.String(), f.Domains}
+	meaning := []any{f.Providers["mimecast"].SLA, f.Destinations, f.Alerts, f.History, f.Zone, f.Location.String(), f.Domains}
 	for _, name := range sortedNames(f.Accounts) {
 		a := *f.Accounts[name]
 		a.Username = "" // a login is sent as it is typed
@@ -63,11 +63,16 @@ func TestAValueAsPeopleTypeItMeansTheSame(t *testing.T) {
 		{"2036-12-31 22:00", "Wed 2036-12-31 21:00 UTC"},
 		{`"02:00"}]`, "2am}]"},
 		{`[{from: "2036-12-31 22:00", until: "02:00"}]`, `{from: "2036-12-31 22:00", until: "02:00"}`},
+		{"2026-10", "10/2026"},
+		{"2026-10", "10.2026"},
+		{"2026-10", "October 2026"},
 		{"slack", "Slack"},
 		{"for: 0s", "for: 0"},
 		{"2160h", "90d"},
 		{"Europe/Berlin", "europe/berlin"},
 		{"\n", "\r\n"},
+		{"\n", "  \n\n"},
+		{"accounts:", "\ufeff---\naccounts:"},
 	} {
 		typed := strings.ReplaceAll(plainFile, c[0], c[1])
 		if typed == plainFile || !reflect.DeepEqual(meaningOf(t, typed), meaningOf(t, plainFile)) {
@@ -83,6 +88,20 @@ func TestAFileFromPowerShellMeansTheSame(t *testing.T) {
 	}
 	if !reflect.DeepEqual(meaningOf(t, string(wide)), meaningOf(t, plainFile)) {
 		t.Error("the file in UTF-16 has another meaning")
+	}
+}
+
+func TestAFileThatWasSavedWronglyIsToldTheCause(t *testing.T) {
+	for cause, text := range map[string]string{
+		"invalid UTF-8":              "# M\xfcller\n" + plainFile,
+		"UTF-16 without":             strings.Join(strings.Split(strings.ReplaceAll(plainFile, "\n", "\r\n"), ""), "\x00"),
+		"carriage return alone":      strings.ReplaceAll(plainFile, "\n", "\r"),
+		"spaces, not tabs":           strings.ReplaceAll(plainFile, "\n  ", "\n\t"),
+		"invisible character U+00A0": strings.ReplaceAll(plainFile, "zone: ", "zone:\u00a0"),
+	} {
+		if _, err := Parse(FileName, []byte(text)); err == nil || !strings.Contains(err.Error(), cause) {
+			t.Errorf("got %.200v, want %q", err, cause)
+		}
 	}
 }
 
@@ -108,6 +127,7 @@ func TestNothingIsMisreadSilently(t *testing.T) {
 		{"2160h", "0s", "kept for 100 days", false},
 		{"2160h", "3 months", "months differ in length", true},
 		{"99.9", "99,9%", "a comma ends a value", true},
+		{"2026-10", "2026", "expected a month", true},
 		{"1h30m", "90", "no unit", true},
 		{"Europe/Berlin", "EST", "no summer time", false},
 		{"Europe/Berlin", "Etc/GMT+1", "is UTC-01", false},

@@ -65,6 +65,19 @@ func ReadTime(s string) (t Time, err error) {
 	return t, t.readDay(date)
 }
 
+// Date reads a day with its year, such as 2028-03-31 or "31 March 2028". It returns its midnight in UTC.
+func Date(s string) (time.Time, error) {
+	var t Time
+	err := t.readDay(s)
+	if errors.Is(err, errTime) || err == nil && t.Year == 0 {
+		err = errors.New("expected a day such as 2028-03-31")
+	}
+	if err != nil {
+		return time.Time{}, err
+	}
+	return t.Next(time.Time{}, time.Time{})
+}
+
 // dateLayouts are the ways of writing a date that cannot be misread. Commas have become spaces.
 var dateLayouts = []string{
 	"2006-1-2", "2006/1/2", "2.1.2006", "2. 1. 2006",

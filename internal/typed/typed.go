@@ -22,6 +22,12 @@ func Text(content []byte) []byte {
 	return text
 }
 
+// IsUnmarkedUTF16 reports whether a text that begins in ASCII looks like UTF-16 without a byte order mark. That only
+// serves to name the cause of an error.
+func IsUnmarkedUTF16(s string) bool {
+	return len(s) >= 4 && (s[0] == 0 && s[2] == 0) != (s[1] == 0 && s[3] == 0)
+}
+
 // Keyword returns the choice that a text names, in any letter case.
 func Keyword[T ~string](s string, choices ...T) (T, bool) {
 	for _, choice := range choices {

@@ -157,3 +157,20 @@ func TestText(t *testing.T) {
 		check(t, input, string(Text([]byte(input))), nil, want)
 	}
 }
+
+func TestDates(t *testing.T) {
+	for text, want := range map[string]string{
+		"2028-03-31": "2028-03-31T00:00:00Z", "31.3.2028": "2028-03-31T00:00:00Z", "3/31/2028": "2028-03-31T00:00:00Z",
+		"Fri, 31 March 2028": "2028-03-31T00:00:00Z", "Mon 2028-03-31": "is a Friday", "03/04/2028": "the day or the month",
+		"31 March": "expected a day", "tomorrow": "expected a day", "2028-02-30": "expected a day", "": "expected a day",
+	} {
+		day, err := Date(text)
+		got := day.Format(time.RFC3339)
+		if err != nil {
+			got = err.Error()
+		}
+		if !strings.Contains(got, want) {
+			t.Errorf("%q reads as %s, want %s", text, got, want)
+		}
+	}
+}
