@@ -55,14 +55,14 @@ func (c *cleanup) record(now time.Time, folder string, err error) map[string]fai
 // trouble returns a folder's failures if they have gone on for Timing.Ticket, and else zero. A single one says little:
 // Microsoft Graph also refuses to delete a message that is already gone. A folder that gets no more canaries is
 // forgotten after a day.
-func (c *cleanup) trouble(now time.Time, t roster.Timing) region.Trouble {
+func (c *cleanup) trouble(now time.Time, t roster.Timing) region.Breakdown {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 
 	for _, name := range slices.Sorted(maps.Keys(c.folders)) {
 		if f := c.folders[name]; f.Last.Sub(f.First) >= t.Ticket && now.Sub(f.Last) < roster.Day {
-			return region.Trouble{Since: f.First, Reason: "folder " + name + ": " + f.Reason}
+			return region.Breakdown{Since: f.First, Reason: "folder " + name + ": " + f.Reason}
 		}
 	}
-	return region.Trouble{}
+	return region.Breakdown{}
 }

@@ -242,7 +242,7 @@ func (nf *notifier) describeToRoom(now time.Time, room string, e notify.Event, i
 
 // wordEnd words the end of an audience's part in an incident, which may go on for others. own is that part.
 func (nf *notifier) wordEnd(now time.Time, a *notify.Audience, e notify.Event, in, own api.Incident) wording.Notification {
-	t := wording.DeliveryTrouble{All: nf.flowsOf(e.Own), WasMistaken: in.WasMistaken, IsHandedOver: in.WasSuperseded}
+	t := wording.AlertFacts{All: nf.flowsOf(e.Own), WasMistaken: in.WasMistaken, IsHandedOver: in.WasSuperseded}
 	watched := t.All
 	nf.decider.readPart(a, e.Alert, wording.Contacts{}, func(p incident.Part) {
 		watched, t.Moved, t.Removed = p.SplitFlows(e.Own)

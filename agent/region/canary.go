@@ -33,7 +33,7 @@ func (g *Region) finish(now time.Time, fl *flight) {
 	if fl.Transit < reader.Patience {
 		r.stalled = time.Time{}
 	}
-	r.bounce = Trouble{}
+	r.bounce = Breakdown{}
 	r.misfiling.recordArrival(fl.Canary, g.timing)
 	if !fl.IsContent { // a sandbox adds hops, and may break signatures
 		g.learnPath(now, r, fl.Canary)

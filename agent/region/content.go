@@ -126,6 +126,6 @@ func (g *Region) addContentFaults(all *Faults) {
 		if more := len(unknown[provider]) - len(addresses); more > 0 {
 			reason += fmt.Sprintf(" and %d more", more)
 		}
-		all.Add(vote.PartContent, provider, Trouble{Since: unknown[provider][0].unknownSince, Reason: reason})
+		all.Add(vote.PartContent, provider, Breakdown{Since: unknown[provider][0].unknownSince, Reason: reason})
 	}
 }

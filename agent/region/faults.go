@@ -14,21 +14,21 @@ import (
 	"mailquorum/probes/reader"
 )
 
-// Trouble says since when and why a part of the monitor does not work, and what to do. The zero value means that it
+// Breakdown says since when and why a part of the monitor does not work, and what to do. The zero value means that it
 // works.
-type Trouble observer.Refusal
+type Breakdown observer.Refusal
 
 // IsZero reports whether there is no trouble.
-func (t Trouble) IsZero() bool { return t.Since.IsZero() }
+func (t Breakdown) IsZero() bool { return t.Since.IsZero() }
 
 // recordRefusal takes the result of the newest attempt to use an account. An attempt that failed before the server
 // could judge the account changes nothing.
-func (t *Trouble) recordRefusal(now time.Time, err *probes.Error) {
+func (t *Breakdown) recordRefusal(now time.Time, err *probes.Error) {
 	switch {
 	case err != nil && err.Outcome.Weight() == probes.WeightAccount:
-		*t = Trouble{Since: cmp.Or(t.Since, now), Reason: err.Reason(), Hint: err.Hint}
+		*t = Breakdown{Since: cmp.Or(t.Since, now), Reason: err.Reason(), Hint: err.Hint}
 	case err == nil, err.ShowsWorkingSecret():
-		*t = Trouble{}
+		*t = Breakdown{}
 	}
 }
 
@@ -36,10 +36,10 @@ func (t *Trouble) recordRefusal(now time.Time, err *probes.Error) {
 type Faults []vote.Fault
 
 // Add adds a fault of the whole host, unless the trouble is zero.
-func (all *Faults) Add(part vote.Part, name string, t Trouble) { all.addFor(part, name, t) }
+func (all *Faults) Add(part vote.Part, name string, t Breakdown) { all.addFor(part, name, t) }
 
 // addFor is Add for a fault that affects only the services of some routes.
-func (all *Faults) addFor(part vote.Part, name string, t Trouble, routes ...*route) {
+func (all *Faults) addFor(part vote.Part, name string, t Breakdown, routes ...*route) {
 	if t.IsZero() {
 		return
 	}
@@ -62,9 +62,9 @@ var byUrgency = []vote.Part{
 
 // Faults adds the region's faults to those that the caller has found, and returns them with the most urgent first.
 // handshake is the newest failed TLS handshake at the region's port, or zero.
-func (g *Region) Faults(now time.Time, found Faults, handshake Trouble) Faults {
+func (g *Region) Faults(now time.Time, found Faults, handshake Breakdown) Faults {
 	if now.Sub(handshake.Since) > g.timing.Scale(handshakeMemory) {
-		handshake = Trouble{}
+		handshake = Breakdown{}
 	}
 
 	for _, m := range g.mailboxes {
@@ -77,7 +77,7 @@ func (g *Region) Faults(now time.Time, found Faults, handshake Trouble) Faults {
 	g.addContentFaults(&found)
 	found.Add(vote.PartPort, "25", g.portTrouble(handshake))
 	for _, r := range g.pacer.EmptyReserves(now) {
-		found.Add(vote.PartReserve, r.Name, Trouble{Since: r.Since})
+		found.Add(vote.PartReserve, r.Name, Breakdown{Since: r.Since})
 	}
 
 	slices.SortStableFunc(found, func(a, b vote.Fault) int {
@@ -92,8 +92,8 @@ func (g *Region) addMailboxFaults(all *Faults, m *mailbox) {
 		affected = m.bouncing[:1]
 	}
 
-	login := Trouble(g.observer.LoginTrouble(m.login()))
-	space := Trouble(g.observer.SpaceTrouble(m.Name))
+	login := Breakdown(g.observer.LoginTrouble(m.login()))
+	space := Breakdown(g.observer.SpaceTrouble(m.Name))
 	all.addFor(vote.PartMailbox, m.Name, cmp.Or(login, m.Refusal, space), affected...)
 
 	if !m.slowness.IsZero() {
@@ -108,7 +108,7 @@ func (g *Region) addMailboxFaults(all *Faults, m *mailbox) {
 func (g *Region) addRouteFaults(all *Faults, r *route) {
 	refused := r.refusal
 	if r.ID.Variant == (roster.Variant{}) || !refused.IsZero() {
-		refused = cmp.Or(Trouble(g.observer.LoginTrouble(r.login())), refused)
+		refused = cmp.Or(Breakdown(g.observer.LoginTrouble(r.login())), refused)
 	}
 	isMailboxFull := refused.Hint == probes.HintOfFullMailbox && r.Account == r.mailbox.Name
 	if !isMailboxFull { // that is the mailbox's fault
@@ -122,12 +122,12 @@ func (g *Region) addRouteFaults(all *Faults, r *route) {
 		}
 		reason := fmt.Sprintf("test messages to %s do not arrive, but those to %s do",
 			r.To, probes.WithPlus(r.To, g.observer.Plus(r.ID)))
-		all.addFor(vote.PartAddress, name, Trouble{Since: since, Reason: reason}, r)
+		all.addFor(vote.PartAddress, name, Breakdown{Since: since, Reason: reason}, r)
 	}
 }
 
 // portTrouble returns since when and why mail does not seem to reach the region's own port.
-func (g *Region) portTrouble(handshake Trouble) Trouble {
+func (g *Region) portTrouble(handshake Breakdown) Breakdown {
 	for _, m := range g.mailboxes {
 		if failure := m.Failure; m.IsPort && !failure.IsZero() {
 			failure.Reason = strings.TrimPrefix(failure.Reason, probes.StageRetrieve.String()+": ")
@@ -136,7 +136,7 @@ func (g *Region) portTrouble(handshake Trouble) Trouble {
 	}
 
 	since, hasWorked := g.observer.PortTrouble()
-	t := Trouble{Since: since, Reason: "neither the outbound test messages nor the mail of an outside account arrive"}
+	t := Breakdown{Since: since, Reason: "neither the outbound test messages nor the mail of an outside account arrive"}
 	sent := since
 	if !hasWorked {
 		t.Reason = "no outbound test message has ever arrived there"
@@ -156,13 +156,13 @@ func (g *Region) portTrouble(handshake Trouble) Trouble {
 const handshakeMemory = time.Hour
 
 // findClue returns the clue of a route whose mail is missing, or zero.
-func (g *Region) findClue(r *route, handshake Trouble) Trouble {
+func (g *Region) findClue(r *route, handshake Breakdown) Breakdown {
 	clue := r.bounce
 	if clue.IsZero() && r.mailbox.IsPort && !r.stalled.IsZero() && handshake.Since.After(r.stalled.Add(-clockSkew)) {
 		clue = handshake
 	}
 	if clue.IsZero() || g.observer.View(r.ID).Opinion != vote.Down {
-		return Trouble{}
+		return Breakdown{}
 	}
 	return clue
 }
@@ -177,7 +177,7 @@ func (g *Region) RecordUnverifiedBounce(mailbox int, mail reader.Sighting) (rout
 		if r.bounce.IsZero() {
 			routes = append(routes, r.Name)
 		}
-		r.bounce = Trouble{Since: mail.At, Reason: mail.Unverified.String()}
+		r.bounce = Breakdown{Since: mail.At, Reason: mail.Unverified.String()}
 	}
 	return routes
 }

@@ -22,12 +22,12 @@ func (m *mailbox) login() observer.Login { return observer.Login{Account: m.Name
 
 // MailboxStatus is what a mailbox's newest scans have shown.
 type MailboxStatus struct {
-	IsRead  bool    // the newest scan was complete
-	Failure Trouble // of the newest scan, whatever its cause
-	Refusal Trouble // of our account
+	IsRead  bool      // the newest scan was complete
+	Failure Breakdown // of the newest scan, whatever its cause
+	Refusal Breakdown // of our account
 
-	wasSlow  bool    // the newest complete scan
-	slowness Trouble // set while several in a row are
+	wasSlow  bool      // the newest complete scan
+	slowness Breakdown // set while several in a row are
 }
 
 // MailboxStatus returns the status of a mailbox.
@@ -99,7 +99,7 @@ func (g *Region) RecordScan(now time.Time, mailbox int, began time.Time) (hasRec
 
 	m.MailboxStatus = MailboxStatus{IsRead: true, wasSlow: now.Sub(began) >= slowScan}
 	if m.wasSlow && before.wasSlow {
-		m.slowness = Trouble{Since: cmp.Or(before.slowness.Since, now), Reason: "the provider may throttle the account"}
+		m.slowness = Breakdown{Since: cmp.Or(before.slowness.Since, now), Reason: "the provider may throttle the account"}
 	}
 	return !before.IsRead
 }
@@ -155,7 +155,7 @@ func (g *Region) RecordFailedScan(now time.Time, mailbox int, err *probes.Error,
 	m := g.mailboxes[mailbox]
 	m.IsRead = false
 	m.Refusal.recordRefusal(now, err)
-	m.Failure = Trouble{Since: cmp.Or(m.Failure.Since, now), Reason: err.Error(), Hint: err.Hint}
+	m.Failure = Breakdown{Since: cmp.Or(m.Failure.Since, now), Reason: err.Error(), Hint: err.Hint}
 
 	if m.IsPort {
 		g.observer.RecordClosedPort(now, m.Failure.Since)
@@ -171,8 +171,8 @@ func (g *Region) RecordFailedScan(now time.Time, mailbox int, err *probes.Error,
 // could confirm. A refusal of our account stays.
 func (g *Region) RecordRest(mailbox int) {
 	m := g.mailboxes[mailbox]
-	m.Failure = Trouble{}
-	m.slowness = Trouble{}
+	m.Failure = Breakdown{}
+	m.slowness = Breakdown{}
 	for _, r := range m.routes {
 		g.observer.RecordRest(r.ID)
 	}

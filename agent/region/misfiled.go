@@ -21,7 +21,7 @@ const (
 
 // misfiling is what a route knows about its misfiled canaries. The zero value knows of none.
 type misfiling struct {
-	trouble Trouble       // its reason is the folder
+	trouble Breakdown     // its reason is the folder
 	last    time.Time     // when the newest was sent
 	pause   time.Duration // the longest between two of them
 }
@@ -31,7 +31,7 @@ func (m *misfiling) recordArrival(c probes.Canary, t roster.Timing) {
 	quiet := c.Sent.Sub(m.last)
 	if !c.IsMisfiled {
 		if quiet >= min(max(t.Scale(minRefiled), refiledFactor*m.pause), roster.Day) {
-			m.trouble = Trouble{}
+			m.trouble = Breakdown{}
 		}
 		return
 	}
@@ -41,11 +41,11 @@ func (m *misfiling) recordArrival(c probes.Canary, t roster.Timing) {
 		m.pause = 0
 	}
 	m.last = instant.Max(m.last, c.Sent)
-	m.trouble = Trouble{Since: cmp.Or(m.trouble.Since, c.Sent), Reason: c.Folder}
+	m.trouble = Breakdown{Since: cmp.Or(m.trouble.Since, c.Sent), Reason: c.Folder}
 }
 
 // misfilingTrouble returns the trouble of the route whose mail was last misfiled in the mailbox, or zero.
-func (m *mailbox) misfilingTrouble() Trouble {
+func (m *mailbox) misfilingTrouble() Breakdown {
 	var newest misfiling
 	for _, r := range m.routes {
 		if !r.misfiling.trouble.IsZero() && r.misfiling.last.After(newest.last) {

@@ -96,7 +96,7 @@ func TestTheMostUrgentFaultsComeFirst(t *testing.T) {
 	g.RecordFailedScan(at(3), box, refused, Diagnosis{})
 
 	var got []vote.Part
-	for _, f := range g.Faults(at(4), Faults{{Part: vote.PartCertificate}, {Part: vote.PartControl}, {Part: vote.PartPath}}, Trouble{}) {
+	for _, f := range g.Faults(at(4), Faults{{Part: vote.PartCertificate}, {Part: vote.PartControl}, {Part: vote.PartPath}}, Breakdown{}) {
 		got = append(got, f.Part)
 	}
 	if want := []vote.Part{vote.PartPath, vote.PartMailbox, vote.PartRoute, vote.PartControl, vote.PartCertificate}; !slices.Equal(got, want) {

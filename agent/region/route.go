@@ -20,8 +20,8 @@ type route struct {
 
 	stalled    time.Time // since when no accepted canary has arrived promptly, or zero
 	greylist   greylist
-	refusal    Trouble // of its account, by the submission server
-	bounce     Trouble // the newest unverified one since the last arrival
+	refusal    Breakdown // of its account, by the submission server
+	bounce     Breakdown // the newest unverified one since the last arrival
 	misfiling  misfiling
 	certExpiry time.Time
 	control    controlAddress

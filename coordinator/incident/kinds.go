@@ -16,10 +16,10 @@ import (
 type episodeKind struct {
 	// These five are required.
 	name      api.SubjectKind
-	condition func(*Machine, *verdict.Verdict) condition                     // whether one service has the trouble
-	holdDown  func(roster.Timing) time.Duration                              // how long all must be well before it closes
-	regions   func(*verdict.Verdict) []string                                // the regions that see a service's trouble
-	text      func(*situation, wording.Trouble, survey) wording.Notification // its ticket or alert
+	condition func(*Machine, *verdict.Verdict) condition                         // whether one service has the trouble
+	holdDown  func(roster.Timing) time.Duration                                  // how long all must be well before it closes
+	regions   func(*verdict.Verdict) []string                                    // the regions that see a service's trouble
+	text      func(*situation, wording.TicketFacts, survey) wording.Notification // its ticket or alert
 
 	summary  func(*situation, survey) string                      // the headline while it is open; default: its title
 	suspects func(*situation, *verdict.Verdict) []roster.Provider // default: none

@@ -87,7 +87,7 @@ func TestARowIsEnoughForATicketWithItsOwnText(t *testing.T) {
 		},
 		holdDown: shortHoldDown,
 		regions:  (*verdict.Verdict).DownRegions,
-		text: func(*situation, wording.Trouble, survey) wording.Notification {
+		text: func(*situation, wording.TicketFacts, survey) wording.Notification {
 			return wording.Notification{Summary: "This is an example."}
 		},
 	})

@@ -46,7 +46,7 @@ func sampleEvents() []notify.Event {
 	outbound := inbound
 	outbound.Direction = roster.Outbound
 
-	trouble := wording.DeliveryTrouble{
+	trouble := wording.AlertFacts{
 		Incident: "delivery/mimecast/1",
 		Faults:   []wording.MailFault{inbound},
 		Onset:    onset,

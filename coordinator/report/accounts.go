@@ -265,8 +265,8 @@ func findEarlyEnd(all []api.SLA) time.Time {
 	return last.To.In(api.LoadZone(last.Zone))
 }
 
-// trouble is the downtime and the degraded time of a domain in one incident, or outside all.
-type trouble struct {
+// incidentTime is the downtime and the degraded time of a domain in one incident, or outside all.
+type incidentTime struct {
 	incident string
 	from     time.Time
 	services []api.SLA // only their names
@@ -276,13 +276,13 @@ type trouble struct {
 }
 
 // listTroubles returns the incidents, oldest first. Downtime that no incident has recorded is one entry.
-func (d domainAccounts) listTroubles() (troubles []trouble) {
+func (d domainAccounts) listTroubles() (troubles []incidentTime) {
 	for _, service := range groupAccounts(d.accounts, byService) {
 		for id, runs := range groupTroubledRuns(service) {
-			i := slices.IndexFunc(troubles, func(t trouble) bool { return t.incident == id })
+			i := slices.IndexFunc(troubles, func(t incidentTime) bool { return t.incident == id })
 			if i < 0 {
 				i = len(troubles)
-				troubles = append(troubles, trouble{incident: id, from: runs[0].From})
+				troubles = append(troubles, incidentTime{incident: id, from: runs[0].From})
 			}
 
 			t := &troubles[i]
@@ -296,7 +296,7 @@ func (d domainAccounts) listTroubles() (troubles []trouble) {
 		}
 	}
 
-	slices.SortFunc(troubles, func(a, b trouble) int {
+	slices.SortFunc(troubles, func(a, b incidentTime) int {
 		return cmp.Or(a.from.Compare(b.from), cmp.Compare(a.incident, b.incident))
 	})
 	return troubles

@@ -183,7 +183,7 @@ func (d domainAccounts) providerSection() Section {
 			standing.FormatTarget(), standing.Met(), standing.Credit(), standing.ErrorBudget())
 	}
 
-	isByPerson := func(t trouble) bool { return slices.ContainsFunc(t.runs, wording.IsPersonsDecision) }
+	isByPerson := func(t incidentTime) bool { return slices.ContainsFunc(t.runs, wording.IsPersonsDecision) }
 	s.Notes = []string{wording.ProviderNote(wording.ProviderCaveats{
 		Unclear:     time.Duration(unclear) * time.Minute,
 		Unmonitored: time.Duration(unmonitored) * time.Minute,
@@ -255,11 +255,11 @@ func (d domainAccounts) incidentSection(limit int) Section {
 		s.Notes = []string{
 			fmt.Sprintf("These are the %d longest of %d incidents. The details list all.", limit, len(troubles)),
 		}
-		slices.SortStableFunc(troubles, func(a, b trouble) int {
+		slices.SortStableFunc(troubles, func(a, b incidentTime) int {
 			return cmp.Or(cmp.Compare(b.down, a.down), cmp.Compare(b.degraded, a.degraded))
 		})
 		troubles = troubles[:limit]
-		slices.SortStableFunc(troubles, func(a, b trouble) int { return a.from.Compare(b.from) })
+		slices.SortStableFunc(troubles, func(a, b incidentTime) int { return a.from.Compare(b.from) })
 	}
 
 	for _, t := range troubles {

@@ -51,7 +51,7 @@ func TestAnAlertGivesEachFactOnce(t *testing.T) {
 		in, out := in, in
 		out.Direction = roster.Outbound
 		c.change(&in, &out)
-		text := DeliveryTrouble{
+		text := AlertFacts{
 			Incident: "delivery/gateway/1", Faults: []MailFault{in, out}, Working: []roster.Direction{roster.Internal},
 			IsMXUnchanged: true, Now: now, Onset: now.Add(-3 * time.Minute),
 		}.Alert().String()
@@ -96,7 +96,7 @@ func TestOnlyMissingMailMayBeInTheQuarantine(t *testing.T) {
 func TestEvidenceReplacesGuesses(t *testing.T) {
 	flow := MailFlow{"example.com", roster.Inbound}
 	regional := func(cause vote.Vote) Notification {
-		return Trouble{Mail: MailFlows{flow}}.RegionalTicket([]RegionalFault{{flow, []string{"eu"}, cause}}, 2, 3)
+		return TicketFacts{Mail: MailFlows{flow}}.RegionalTicket([]RegionalFault{{flow, []string{"eu"}, cause}}, 2, 3)
 	}
 
 	for _, c := range []struct {
@@ -114,7 +114,7 @@ func TestEvidenceReplacesGuesses(t *testing.T) {
 }
 
 func TestARefusedPasswordComesWithTheProvidersAdviceOnce(t *testing.T) {
-	trouble := Trouble{Mail: MailFlows{{"example.com", roster.Inbound}}}
+	trouble := TicketFacts{Mail: MailFlows{{"example.com", roster.Inbound}}}
 	relay := MonitorAccount{Address: "canary@example.net", Provider: "ses", Secret: "relay"}
 
 	for name, c := range map[string]struct {
@@ -136,7 +136,7 @@ func TestARefusedPasswordComesWithTheProvidersAdviceOnce(t *testing.T) {
 func TestAnUnconfirmedAlertGivesTheReply(t *testing.T) {
 	refused := RefusedMail{MailFlow: MailFlow{"example.com", roster.Inbound}}
 	refused.Cause.Reply = "554 5.7.1 Access denied"
-	trouble, regions := Trouble{Mail: MailFlows{refused.MailFlow}}, []string{"eu-west"}
+	trouble, regions := TicketFacts{Mail: MailFlows{refused.MailFlow}}, []string{"eu-west"}
 
 	alerts := []Notification{trouble.UnconfirmedAlert(regions, refused), trouble.OneNetworkAlert(regions, refused)}
 	for _, n := range alerts {

@@ -87,7 +87,7 @@ func (faults mailFaults) advice(isAllInLead bool) []string {
 }
 
 // support says how to reach the suspects, and what to give them.
-func (t DeliveryTrouble) support(faults mailFaults) (paragraphs []string) {
+func (t AlertFacts) support(faults mailFaults) (paragraphs []string) {
 	contacts := faults.firstCalls()
 	for _, p := range faults.withAllSuspects().Suspects {
 		if !slices.Contains(contacts, p) {
@@ -101,7 +101,7 @@ func (t DeliveryTrouble) support(faults mailFaults) (paragraphs []string) {
 
 // whatToSend names the command that writes something for a provider's support. The text for a support case needs a test
 // message that has failed or is late, and a mailbox that cannot be read gives none.
-func (t DeliveryTrouble) whatToSend(faults mailFaults) string {
+func (t AlertFacts) whatToSend(faults mailFaults) string {
 	isTraceable := func(f MailFault) bool { return f.Condition != verdict.NotKnown && f.Cause.Reason != vote.Unreadable }
 	if slices.ContainsFunc(faults.atWorstLevel(), isTraceable) {
 		return "For a support case, run `mailquorum report support " + t.Incident + "`."

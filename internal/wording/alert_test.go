@@ -22,7 +22,7 @@ func TestTheFirstLineNamesOneFault(t *testing.T) {
 		"a.test: inbound mail is stuck. Call Acme first.":       {fault("a.test", roster.Outbound, verdict.PartlyFailing), stuck},
 		"Inbound mail is stuck for 2 domains. Call Acme first.": {refused, stuck, fault("b.test", roster.Inbound, verdict.Stuck)},
 	} {
-		trouble := DeliveryTrouble{Faults: faults}
+		trouble := AlertFacts{Faults: faults}
 		if lead, summary := trouble.Lead(), trouble.Alert().Summary; lead != want || strings.Contains(summary, " or ") {
 			t.Errorf("the lead is %q and the summary %q, want %q", lead, summary, want)
 		}
@@ -31,7 +31,7 @@ func TestTheFirstLineNamesOneFault(t *testing.T) {
 
 func TestNobodyIsCalledAboutOnesOwnServer(t *testing.T) {
 	own := roster.Provider{Kind: roster.Mailbox, Name: "corp.test"}
-	text := DeliveryTrouble{
+	text := AlertFacts{
 		Contacts: Contacts{OwnServers: map[string]string{"corp.test": "localhost"}},
 		Faults: []MailFault{{
 			MailFlow: MailFlow{"corp.test", roster.Internal}, Condition: verdict.Refused, IsBlocked: true,
@@ -81,7 +81,7 @@ func TestMailThatJoinsAnAlertHasItsOwnStart(t *testing.T) {
 			"It began at 09:00 UTC for outbound and 09:20 UTC for inbound mail.",
 	} {
 		faults := []MailFault{fault(roster.Outbound, outbound, time.Time{}), inbound}
-		if got := (DeliveryTrouble{Faults: faults, Onset: onset, Now: onset.Add(25 * time.Minute)}).Alert().Summary; got != want {
+		if got := (AlertFacts{Faults: faults, Onset: onset, Now: onset.Add(25 * time.Minute)}).Alert().Summary; got != want {
 			t.Errorf("the summary is %q, want %q", got, want)
 		}
 	}

@@ -24,7 +24,7 @@ type News struct {
 // TimelineLine says what has changed in the incident with an event. before holds the faults as they were at the last
 // event: only their MailFlow, Level, Suspects, Regions and Routes.
 // The line is empty if the trouble has merely lasted long enough: that of the alert or ticket follows.
-func (t DeliveryTrouble) TimelineLine(event api.EventKind, before []MailFault, news News) string {
+func (t AlertFacts) TimelineLine(event api.EventKind, before []MailFault, news News) string {
 	faults := t.worstFirst()
 	headline := onlyIf(len(faults) > 0, faults.headline()+".")
 	waiting := onlyIf(t.AlertAfter > 0,
@@ -92,7 +92,7 @@ func (faults mailFaults) reassessment() string {
 }
 
 // hasOtherSuspects reports whether a fault is new, or has other suspects than earlier.
-func (t DeliveryTrouble) hasOtherSuspects(before mailFaults) bool {
+func (t AlertFacts) hasOtherSuspects(before mailFaults) bool {
 	return slices.ContainsFunc(t.Faults, func(f MailFault) bool {
 		return !slices.ContainsFunc(before, func(old MailFault) bool {
 			return old.MailFlow == f.MailFlow && slices.Equal(old.Suspects, f.Suspects)
@@ -109,7 +109,7 @@ func (faults mailFaults) nowIs() string {
 }
 
 // changesSince words how the faults differ from earlier ones. It returns "" if they do not.
-func (t DeliveryTrouble) changesSince(before mailFaults) string {
+func (t AlertFacts) changesSince(before mailFaults) string {
 	var joined, renamed, moved, worse, better mailFaults
 	for _, f := range t.Faults {
 		i := slices.IndexFunc(before, func(old MailFault) bool { return old.MailFlow == f.MailFlow })

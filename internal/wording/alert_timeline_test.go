@@ -23,8 +23,8 @@ func TestAnUpdateOfTheAlertDoesNotRepeatTheLastLine(t *testing.T) {
 	moved := narrowed
 	moved.Regions = []string{"b", "c"}
 
-	last := DeliveryTrouble{Faults: []MailFault{narrowed}}.TimelineLine(api.EventImpact, []MailFault{first}, News{})
-	next := DeliveryTrouble{Faults: []MailFault{moved}}.TimelineLine(api.EventNamed, []MailFault{narrowed}, News{})
+	last := AlertFacts{Faults: []MailFault{narrowed}}.TimelineLine(api.EventImpact, []MailFault{first}, News{})
+	next := AlertFacts{Faults: []MailFault{moved}}.TimelineLine(api.EventNamed, []MailFault{narrowed}, News{})
 	if want := "The assessment has been updated. " + last; !strings.HasPrefix(next, want) {
 		t.Errorf("got %q, want it to begin with %q", next, want)
 	}
@@ -37,7 +37,7 @@ func TestTheTimelineSaysWhenTheMonitorCanNoLongerTell(t *testing.T) {
 	for _, isUntested := range []bool{true, false} {
 		fault.IsUntested = isUntested
 		fault.IsBlocked = !isUntested
-		line := DeliveryTrouble{Faults: []MailFault{fault}}.TimelineLine(api.EventNamed, before, News{})
+		line := AlertFacts{Faults: []MailFault{fault}}.TimelineLine(api.EventNamed, before, News{})
 		if strings.Contains(line, "The monitor cannot tell") != isUntested {
 			t.Errorf("untested is %v, and the line is %q", isUntested, line)
 		}

@@ -20,7 +20,7 @@ func Unspecified(isOver bool) Notification {
 
 // PlainTrouble words a trigger about some mail whose details are not at hand.
 func PlainTrouble(mail MailFlows, level api.Level) Notification {
-	t := Trouble{Mail: mail}
+	t := TicketFacts{Mail: mail}
 	switch level {
 	case api.LevelOutage:
 		return newNotification("Outage: "+mail.label(), t.about(mail.kind()+" is failing."))
@@ -32,7 +32,7 @@ func PlainTrouble(mail MailFlows, level api.Level) Notification {
 
 // PlainEnd words the resolve that follows PlainTrouble.
 func PlainEnd(mail MailFlows) Notification {
-	return newNotification("Resolved: "+mail.label(), Trouble{Mail: mail}.about("the trouble is over."))
+	return newNotification("Resolved: "+mail.label(), TicketFacts{Mail: mail}.about("the trouble is over."))
 }
 
 // MonitorTrouble stands for a ticket about the monitor itself, whose text may name any domain.

@@ -20,7 +20,7 @@ func sampleNotifications(domain, host, company string) []Notification {
 	now := time.Date(2026, 12, 26, 7, 40, 0, 0, time.UTC)
 	gateway := roster.Provider{Kind: roster.Gateway, Name: company}
 	inbound := MailFlow{domain, roster.Inbound}
-	trouble := Trouble{Mail: MailFlows{inbound}, Since: now.Add(-11 * time.Minute), Now: now}
+	trouble := TicketFacts{Mail: MailFlows{inbound}, Since: now.Add(-11 * time.Minute), Now: now}
 	in := api.Incident{ID: "delivery/" + company + "/3",
 		Subject: api.NewSubject(api.SubjectDelivery, company), Level: api.LevelOutage,
 		Services: []string{domain + "-inbound"}, Suspects: []roster.Provider{gateway}, Onset: trouble.Since}
@@ -126,7 +126,7 @@ func TestAnAlertSaysWhomToCallInItsLead(t *testing.T) {
 		for _, domains := range []int{1, 2, 3, 100} {
 			for providers := 1; providers <= 4; providers++ {
 				name := strings.Repeat("x", length)
-				trouble := DeliveryTrouble{Provider: roster.Provider{Kind: roster.Gateway, Name: name}, Domains: domains}
+				trouble := AlertFacts{Provider: roster.Provider{Kind: roster.Gateway, Name: name}, Domains: domains}
 				for i := range 3 * domains {
 					first := roster.Provider{Kind: roster.Mailbox, Name: fmt.Sprint(name, i%providers)}
 					flow := MailFlow{

@@ -8,7 +8,7 @@ import (
 	"mailquorum/internal/api"
 )
 
-// kindWords are the sentences about a kind of incident other than delivery. The ticket itself is a method of Trouble.
+// kindWords are the sentences about a kind of incident other than delivery. The ticket itself is a method of TicketFacts.
 type kindWords struct {
 	title   func(titleFacts) string // follows "example.com: " in lists and reports
 	warning string                  // a sentence beside the domain on the status page; only tickets have one
@@ -123,5 +123,5 @@ func wordsOf(kind api.SubjectKind) kindWords {
 
 // TroubleOver words the end of a ticket about mail, or of the alert that the monitor cannot test.
 func TroubleOver(kind api.SubjectKind, mail MailFlows) Notification {
-	return newNotification("Resolved: "+mail.label(), Trouble{Mail: mail}.about(wordsOf(kind).over))
+	return newNotification("Resolved: "+mail.label(), TicketFacts{Mail: mail}.about(wordsOf(kind).over))
 }

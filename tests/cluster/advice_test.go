@@ -114,8 +114,8 @@ func TestMailThatCannotBeDeletedIsOneTicket(t *testing.T) {
 
 func TestWrongCertificatesAreNotBlamedOnTheFirewall(t *testing.T) {
 	inLocalWorld(t, dnsFile, nil, func(w *localWorld) {
-		intercepted := trouble{"intercepted TLS", withFaults(localFaults{interceptor: "mail.relay.test"}), "certificate is for other names"}
-		w.playTrouble(map[string]trouble{"eu-west": intercepted, "us-east": intercepted, "ap-south": intercepted}, lasting)
+		intercepted := hostFault{"intercepted TLS", withFaults(localFaults{interceptor: "mail.relay.test"}), "certificate is for other names"}
+		w.playTrouble(map[string]hostFault{"eu-west": intercepted, "us-east": intercepted, "ap-south": intercepted}, lasting)
 		w.wantNoGuess("firewall")
 	})
 }

@@ -17,8 +17,8 @@ import (
 	"mailquorum/tests/fake/mailsim"
 )
 
-// trouble is a fault of one of the monitor's own hosts.
-type trouble struct {
+// hostFault is a fault of one of the monitor's own hosts.
+type hostFault struct {
 	name   string
 	begin  func(w *localWorld, region string) (end func())
 	report string // what people are told if it lasts; empty if the monitor works around it
@@ -31,7 +31,7 @@ func withFaults(f localFaults) func(*localWorld, string) func() {
 	}
 }
 
-var troubles = []trouble{
+var troubles = []hostFault{
 	{"slow disk", (*localWorld).slowDisk, "very slow"},
 	{"starved process", (*localWorld).starve, "the process is slow"},
 	{"stale sessions", (*localWorld).staleSessions, ""},
@@ -104,7 +104,7 @@ func (w *localWorld) staleSessions(region string) (end func()) {
 }
 
 // beginTrouble begins one trouble in each of some regions.
-func (w *localWorld) beginTrouble(byRegion map[string]trouble) (end func()) {
+func (w *localWorld) beginTrouble(byRegion map[string]hostFault) (end func()) {
 	var ends []func()
 	for _, region := range w.Regions() {
 		if t, isHit := byRegion[region]; isHit {
@@ -124,7 +124,7 @@ func (w *localWorld) beginTrouble(byRegion map[string]trouble) (end func()) {
 const lasting = 25 * time.Minute
 
 // playTrouble lets some trouble go on for a time.
-func (w *localWorld) playTrouble(byRegion map[string]trouble, length time.Duration) {
+func (w *localWorld) playTrouble(byRegion map[string]hostFault, length time.Duration) {
 	before := len(w.Room.Messages())
 	end := w.beginTrouble(byRegion)
 	time.Sleep(length)
@@ -173,7 +173,7 @@ func TestTroubleInAllRegionsIsOurs(t *testing.T) {
 	for _, each := range troubles {
 		t.Run(each.name, func(t *testing.T) {
 			inLocalWorld(t, dnsFile, nil, func(w *localWorld) {
-				w.playTrouble(map[string]trouble{"eu-west": each, "us-east": each, "ap-south": each}, lasting)
+				w.playTrouble(map[string]hostFault{"eu-west": each, "us-east": each, "ap-south": each}, lasting)
 				w.wantHealthyMail()
 			})
 		})
@@ -197,10 +197,10 @@ func TestSearchOwnTrouble(t *testing.T) {
 		long := r.IntN(5)
 		for round := range 5 {
 			time.Sleep(drawPause(r) / 2)
-			byRegion := map[string]trouble{}
+			byRegion := map[string]hostFault{}
 			shared := troubles[r.IntN(len(troubles))]
 			for _, i := range r.Perm(3)[:1+r.IntN(3)] {
-				byRegion[w.Regions()[i]] = []trouble{shared, shared, troubles[r.IntN(len(troubles))]}[r.IntN(3)]
+				byRegion[w.Regions()[i]] = []hostFault{shared, shared, troubles[r.IntN(len(troubles))]}[r.IntN(3)]
 			}
 
 			length := drawPause(r)
@@ -242,7 +242,7 @@ func TestSearchOutageBesideOwnTrouble(t *testing.T) {
 
 	eachSeed(t, func(w *localWorld, r *rand.Rand) {
 		time.Sleep(time.Duration(r.IntN(420)) * time.Second) // any region may have the next turn
-		defer w.beginTrouble(map[string]trouble{w.Regions()[r.IntN(3)]: troubles[r.IntN(len(troubles))]})()
+		defer w.beginTrouble(map[string]hostFault{w.Regions()[r.IntN(3)]: troubles[r.IntN(len(troubles))]})()
 		time.Sleep(drawPause(r))
 
 		name := slices.Sorted(maps.Keys(outages))[r.IntN(len(outages))]

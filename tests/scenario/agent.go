@@ -445,7 +445,7 @@ func (a *agent) flood() {
 func (a *agent) ownReport(onsets map[string]time.Time) verdict.RegionState {
 	r := verdict.RegionState{Fresh: true}
 	r.Abstains, r.AbstainsSince = a.region.Abstention(a.w.now)
-	r.Faults = a.region.Faults(a.w.now, nil, region.Trouble{})
+	r.Faults = a.region.Faults(a.w.now, nil, region.Breakdown{})
 	a.w.countAddressTickets(r.Faults)
 	for i, s := range a.w.s.Roster.Services {
 		if len(onsets) == 0 || s.Path.Direction != roster.Inbound {

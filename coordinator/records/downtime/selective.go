@@ -10,7 +10,7 @@ import (
 )
 
 // findSelective returns the troubles of a group that hit some of its domains and spare others.
-func (m *mail) findSelective() []reach.Trouble {
+func (m *mail) findSelective() []reach.Selective {
 	names, voters := m.quorum.Names(), m.quorum.Voters().Members()
 	var results []reach.Result
 	for _, c := range m.canaries {
@@ -36,7 +36,7 @@ func (m *mail) findSelective() []reach.Trouble {
 }
 
 // addCourse adds what a domain's own canaries show of a selective trouble.
-func (m *mail) addCourse(f *findings, t reach.Trouble, c reach.Course, group findings) {
+func (m *mail) addCourse(f *findings, t reach.Selective, c reach.Course, group findings) {
 	end := time.UnixMilli(m.window.to)
 	convert := func(all ...reach.Period) (converted periods) {
 		for _, p := range all {

@@ -42,7 +42,7 @@ func (c Course) WorkingSince() time.Time {
 //
 // A domain whose first canary arrives may have been spared, or repaired before its turn. It was spared if some mail has
 // got through from the start, and no domain was repaired until well after that canary.
-func (t *Trouble) followDomains(results []Result, margin time.Duration) {
+func (t *Selective) followDomains(results []Result, margin time.Duration) {
 	byService := map[string][]Result{}
 	for _, r := range results {
 		byService[r.Service] = append(byService[r.Service], r)
@@ -71,7 +71,7 @@ func (t *Trouble) followDomains(results []Result, margin time.Duration) {
 }
 
 // followDomain goes through one domain's results, from each run of failures to the arrivals after it.
-func (t *Trouble) followDomain(own []Result) (c Course) {
+func (t *Selective) followDomain(own []Result) (c Course) {
 	if own[0].Fate == Stopped {
 		c.Assumed = Period{t.From, own[0].Sent}
 	}

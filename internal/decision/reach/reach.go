@@ -56,8 +56,8 @@ type Result struct {
 	Arrived time.Time // zero if it has not
 }
 
-// Trouble is a selective trouble that a quorum has seen.
-type Trouble struct {
+// Selective is a trouble of only some domains of a group, which a quorum has seen.
+type Selective struct {
 	// From is its first failure, and Until the newest failure of a domain that had had no timely arrival since.
 	From, Until time.Time
 
@@ -66,11 +66,11 @@ type Trouble struct {
 }
 
 // FindSelective returns the selective troubles of one group, oldest first. results must be in the order of sending.
-func FindSelective(results []Result, rule quorum.Rule, timing roster.Timing) (troubles []Trouble) {
+func FindSelective(results []Result, rule quorum.Rule, timing roster.Timing) (troubles []Selective) {
 	window := timing.Scale(onsetWindow)
 	all := splitAtOnsets(results, window)
 	for i, during := range all {
-		t := Trouble{From: during[0].Sent}
+		t := Selective{From: during[0].Sent}
 		rivals := 0
 		for j, other := range all {
 			if j != i && other[0].Sent.Sub(t.From).Abs() < timing.Scale(rivalWindow) {
