@@ -35,7 +35,7 @@ func TestAStrangersMailChangesNothing(t *testing.T) {
 }
 
 // A gateway adds a Received field whose date is in the year 10000 in UTC, which JSON cannot express. The
-// outcome was once not saved, so that the next process called the canary lost.
+// outcome must be saved all the same, or the next process would call the canary lost.
 func TestABadDateLosesNoOutcome(t *testing.T) {
 	inWorld(t, nil, func(w *world) {
 		w.provider.Set(mailsim.Drop)

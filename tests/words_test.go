@@ -64,7 +64,7 @@ var identifier = regexp.MustCompile(strings.Join([]string{
 	`"[\w-]+"`,                       // a key or a constant in JSON
 	`(?m:^\| .mailquorum_.*\| )`,     // the labels of a metric
 	`X-Mailquorum-\w+|(?m:^Canary:)`, // where a test message carries its tag
-	`^Canary mail$`,                  // a subject, by which test messages of earlier releases are recognized too
+	`^Canary mail$`,                  // a subject, by which test messages are recognized
 }, "|"))
 
 var sqlStatement = regexp.MustCompile(`\b(SELECT|INSERT INTO|CREATE TABLE|FROM|WHERE)\b`)

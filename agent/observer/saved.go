@@ -1,12 +1,10 @@
 package observer
 
 import (
-	"cmp"
 	"maps"
 	"slices"
 	"time"
 
-	"mailquorum/internal/decision/excuse"
 	"mailquorum/internal/decision/observation"
 	"mailquorum/internal/instant"
 )
@@ -69,7 +67,7 @@ func (o *Observer) Restore(now time.Time, saved Saved, recipient string) {
 			scan.Service = route.Service
 			scan.Route = route.Route
 			scan.Variant = route.Variant
-			scan.Excuse = cmp.Or(scan.Excuse, excuse.Find(o.caseOf(&scan))) // version 0.4.0 saved no excuses
+			o.migrateScan(&scan)
 			if scan.Latency == 0 && now.Sub(scan.Known) <= o.timing.Scale(maxScanBreak) {
 				o.routes[route].scan = &scan
 				o.routes[route].unreadableSince = scan.Sent

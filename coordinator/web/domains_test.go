@@ -23,7 +23,7 @@ func twoCustomers() (fixed, Options) {
 	in.Services = []string{slow, down}
 	in.Impacts = append(in.Impacts, api.Impact{Service: slow, Level: api.LevelDegraded})
 	in.MailByService = map[string]api.Mail{slow: {Sent: 4, Awaited: 4}, down: {Sent: 5, Failed: 5}}
-	f.status.Services[2].State = api.Degraded
+	f.status.Services[2].State, f.status.Services[2].Condition = api.Degraded, verdict.Stuck
 	f.status.Services[2].Effect = api.EffectDelayed
 	f.status.Services[5].Condition = verdict.Refused
 	f.status.Services[2].Incident = in.ID
@@ -131,7 +131,7 @@ func TestShortInterruptionRaisesNoBanner(t *testing.T) {
 
 	// A delay never pages, but its ticket makes it public.
 	f.updates = nil
-	f.status.Services[0].State = api.Degraded
+	f.status.Services[0].State, f.status.Services[0].Condition = api.Degraded, verdict.Stuck
 	in.Timeline[0].Revision = "1"
 	wantTexts(t, "public pages after a ticket", readAll(t, PublicHandler(f, Options{}), "/"),
 		[]string{"<h1>inbound is stuck"})
@@ -165,7 +165,7 @@ func TestDomainThatWasNotTriedHearsOfTheOutage(t *testing.T) {
 	delete(in.MailByService, "d0.test-inbound")
 	f.updates = []api.Remark{{ID: "a", Incident: in.ID, At: f.status.Now, Text: "We know."}}
 	s := &f.status.Services[2]
-	s.State = api.Down
+	s.State, s.Condition = api.Down, verdict.Stuck
 	wantTexts(t, "pages of the untested domain during the outage",
 		readAll(t, PublicHandler(f, opt), "/domains/d0.test/"),
 		[]string{"<h1>Incoming email is stuck", "We know.", "Not known yet"}, "d1.test")

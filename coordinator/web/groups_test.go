@@ -25,7 +25,7 @@ func TestTheOverviewPoolsGroupsBeyondFour(t *testing.T) {
 			for name := range strings.SplitSeq(word, "") {
 				s := api.Service{State: api.Up}
 				if name == strings.ToUpper(name) {
-					s.State = api.Down
+					s.State, s.Condition = api.Down, verdict.Stuck
 				} else if name == "x" {
 					s.State = api.Unknown
 				}

@@ -44,7 +44,7 @@ func TestOverviewDrawsEachGroupOnce(t *testing.T) {
 	wantEqual(t, "one of them, when it is found", readGroups(t, own, "/?find=d42"), "Acme and mx42.test d42.test; names")
 
 	for i := range own.status.Services {
-		own.status.Services[i].State = api.Down
+		own.status.Services[i].State, own.status.Services[i].Condition = api.Down, verdict.Stuck
 	}
 	wantEqual(t, "all of them down", readGroups(t, own, "/"), "Acme and 100 mailbox providers 100 domains; names")
 }

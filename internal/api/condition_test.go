@@ -13,7 +13,7 @@ func TestTheConditionsKeepTheirValues(t *testing.T) {
 		"unknown":        {{State: Suspected}, {State: Unknown}, {State: NotConfirmed}, {State: Blind}},
 		"delayed":        {{State: Degraded, Condition: verdict.Delayed}},
 		"partly failing": {{State: Down, Condition: verdict.PartlyFailing}},
-		"stuck":          {{State: Down, Condition: verdict.Stuck}, {State: Down}},
+		"stuck":          {{State: Down, Condition: verdict.Stuck}},
 		"refused":        {{State: Down, Condition: verdict.Refused}},
 		"cannot be read": {{State: Down, Condition: verdict.Unreadable}},
 	} {

@@ -1,8 +1,6 @@
 package api
 
 import (
-	"cmp"
-
 	"mailquorum/internal/decision/quorum"
 	"mailquorum/internal/decision/verdict"
 	"mailquorum/internal/decision/vote"
@@ -90,7 +88,7 @@ func (s Service) qualifyUp(g Region) Sight {
 func (s Service) OverallCondition() verdict.Condition {
 	switch s.State {
 	case Down, Degraded:
-		return cmp.Or(s.Condition, verdict.Stuck) // a coordinator of an earlier release does not say how it fails
+		return s.Condition
 	case Up, Recovering, Regional:
 		return verdict.Working
 	}

@@ -13,7 +13,7 @@ domains:
   example.com: {account: inside, outside: [out], gateway: mimecast}
 `
 
-// Each of these slips later costs alerts or a claim. It gets a warning and no error, since 0.8.0 has accepted it.
+// Each of these slips later costs alerts or a claim. It gets a warning and no error, since a file in use may have it.
 func TestACostlySlipIsNotTakenInSilence(t *testing.T) {
 	provider := func(fields string) string { return fileWithoutSlips + "providers: {mimecast: {" + fields + "}}\n" }
 	domain := func(fields string) string { return strings.Replace(fileWithoutSlips, "gateway: mimecast", fields, 1) }

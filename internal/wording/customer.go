@@ -27,7 +27,7 @@ type Email struct {
 
 // EmailOf returns how a service fares now. title is that of its domain, or its own for a single route.
 func EmailOf(s api.Service, title string) Email {
-	e := Email{Domain: title, Direction: s.Direction(), State: s.State, Condition: conditionOf(s)}
+	e := Email{Domain: title, Direction: s.Direction(), State: s.State, Condition: s.Condition}
 	e.IsOfSomeMailboxes = s.Extent == api.ExtentMailboxes
 	return e
 }

@@ -1,7 +1,6 @@
 package wording
 
 import (
-	"cmp"
 	"slices"
 
 	"mailquorum/internal/api"
@@ -42,7 +41,7 @@ func because(c verdict.Condition, reason string) string {
 func StateLabel(s api.Service) string {
 	switch {
 	case s.IsFailing():
-		return string(conditionOf(s))
+		return string(s.Condition)
 	case s.State == api.Up && !s.IsHealthy():
 		return because(verdict.Working, withWarning)
 	case s.State == api.Unknown && s.Account != "":
@@ -50,9 +49,6 @@ func StateLabel(s api.Service) string {
 	}
 	return stateWords[s.State]
 }
-
-// conditionOf takes a service that is failing. A coordinator of an earlier release does not say how.
-func conditionOf(s api.Service) verdict.Condition { return cmp.Or(s.Condition, verdict.Stuck) }
 
 // FateWord says what has become of a test message.
 func FateWord(f api.Fate) string { return fateWords[f] }

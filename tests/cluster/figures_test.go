@@ -132,7 +132,7 @@ func TestProgramsReadWhatPeopleRead(t *testing.T) {
 		b.must(json.Unmarshal(text, &fields))
 		hasOldName := regexp.MustCompile(`"(answered|acknowledged|awaited)`).Match(text)
 		if fields["alert_acknowledged"] == nil || fields["provider_confirmed"] == nil || hasOldName {
-			b.Errorf("the incident has the fields %v, want alert_acknowledged and provider_confirmed, and no name of 0.6.0:\n%s",
+			b.Errorf("the incident has the fields %v, want alert_acknowledged and provider_confirmed, and no stored name:\n%s",
 				slices.Sorted(maps.Keys(fields)), text)
 		}
 	})

@@ -9,9 +9,9 @@ import (
 	"mailquorum/tests/fake/mailsim"
 )
 
-// Providers fail a request now and then (microsoftgraph/msgraph-sdk-javascript#854, closeio/sync-engine#438). In 0.9.0,
-// one failed read of the outside mailbox counted as a failed test message, and set aside every outbound message that
-// was missing, however long ago it was sent.
+// Providers fail a request now and then (microsoftgraph/msgraph-sdk-javascript#854, closeio/sync-engine#438). One
+// failed read of the outside mailbox must not count as a failed test message, or set aside the outbound messages that
+// have long been missing.
 
 func playTwoMailboxes(t *testing.T, tale func(b *bubble)) {
 	skipIfShort(t)

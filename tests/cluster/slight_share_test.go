@@ -96,8 +96,8 @@ func (b *bubble) affectATenthUntil(what string, hasHappened func() bool, mode ma
 	}
 }
 
-// One host has lost its memory, as if it were new. A host of 0.9.1 never has one. It sends a ticket that the others would
-// not, and they must let it stand until the trouble is over.
+// One host has lost its memory, as if it were new. It sends a ticket that the others would not, and they must let it
+// stand until the trouble is over.
 func TestHostsThatRememberDifferentShares(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()

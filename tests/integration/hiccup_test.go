@@ -10,8 +10,8 @@ import (
 	"mailquorum/internal/decision/vote"
 )
 
-// The gateway holds outbound mail, and the only outside mailbox's Dovecot restarts. 0.9.0 then set aside all mail that
-// was missing, so that the downtime began after the restart.
+// The gateway holds outbound mail, and the only outside mailbox's Dovecot restarts. The mail that is already missing
+// still counts, so the downtime begins before the restart.
 func TestDovecotRestartsDuringAnOutage(t *testing.T) {
 	t.Parallel()
 	c := row{hasOneOutside: true}.start(startLab(t))

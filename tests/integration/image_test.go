@@ -25,8 +25,7 @@ const imageFile = `accounts:
   inside: {daily_limit: 0, username: agent1@customer.test, smtp: mail.tenant.test, imap: mail.tenant.test}
 domains:
   customer.test: {account: inside}
-providers:
-  tenant.test: {sla: {zone: Europe/London}}
+zone: Europe/London
 ` + onePager + quickTiming
 
 // TestImage follows the commands at the top of deploy/compose.yaml without a container engine: for one

@@ -5,8 +5,8 @@ package scenario
 import "testing"
 
 // A gateway refuses all mail of eight domains for 20 minutes. It then comes back overloaded, and refuses three messages
-// in ten. The alert must stay open, because mail does not work again (promise 4). 0.9.0 often said "has recovered" as
-// soon as each domain had had one arrival, and then woke somebody again.
+// in ten. The alert must stay open, because mail does not work again (promise 4). One arrival for each domain is no
+// recovery, and calling it one would wake somebody again.
 func TestAnUnevenRecoveryKeepsTheAlertOpen(t *testing.T) {
 	s, err := Parse("uneven", `regions a b c
 domains 8

@@ -20,7 +20,7 @@ func (h *History) ListDamagedFiles() []string {
 }
 
 // Salvage takes what this history lacks from a damaged file, as far as that can be read and matches its checksums. That
-// matters if no other history has it: a release before 0.10.0 kept no spare. It skips the days on which the two agree,
+// matters if no other history has it, and there is no spare. It skips the days on which the two agree,
 // so it is cheap to repeat. It returns only errors of this history, and of ctx.
 func (h *History) Salvage(ctx context.Context, path string, now time.Time) error {
 	old, err := sqlite.View(path)

@@ -40,13 +40,12 @@ type Receipt struct {
 	Seen    time.Time    `json:"Seen"`    // when this coordinator received it, by its own clock
 
 	FirstSummary string `json:"FirstSummary,omitempty"` // with which the alert was opened at the destination
-	Unconfirmed  uint32 `json:"Unconfirmed,omitempty"`  // how many attempts have set Maybe; 0.5.0 does not count them
+	Unconfirmed  uint32 `json:"Unconfirmed,omitempty"`  // how many attempts have set Maybe
 
-	// The receipts of 0.7.0 lack these.
 	Retrying time.Duration `json:"Retrying,omitempty"` // from the signer's first attempt until At
 	Answer   string        `json:"Answer,omitempty"`   // to the last attempt that failed, without secrets
 
-	// The receipts of 0.9.2 lack these.
+	// A host of 0.9.2 leaves these empty.
 	News       uint32 `json:"News,omitempty"`       // a checksum of what the notification has said, never 0
 	IsNarrowed bool   `json:"IsNarrowed,omitempty"` // it was worded for some domains only
 }

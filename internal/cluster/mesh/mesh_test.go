@@ -347,7 +347,7 @@ func TestAllHubsRestart(t *testing.T) {
 	})
 }
 
-// TestUnreachedPeerIsToldOnce: the mesh logs each reason once. It used to log nothing when a peer's name did not resolve.
+// TestUnreachedPeerIsToldOnce: the mesh logs each reason once, also that a peer's name does not resolve.
 func TestUnreachedPeerIsToldOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 2, 10*time.Millisecond)
