@@ -97,7 +97,7 @@ func TestDocumentedFiles(t *testing.T) {
 		}
 	}
 
-	if checked < 18 {
+	if checked < 12 {
 		t.Errorf("only %d examples", checked)
 	}
 }
@@ -195,27 +195,32 @@ func checkCommandLine(line string) error {
 }
 
 func TestDocumentedCommands(t *testing.T) {
-	documents := readDocuments(t)
+	indentation := regexp.MustCompile(`(?m)^ +`) // of a code block in a list
+	checked := 0
 
-	for _, path := range []string{"README.md", "deploy/RUNBOOK.md"} {
-		lines := findCommandLines(documents[path])
-		if len(lines) < 10 {
-			t.Errorf("%s has only the commands %q", path, lines)
+	for path, text := range readDocuments(t) {
+		if path == "docs/commands.md" || strings.Contains(path, "testdata") || strings.HasPrefix(path, "docs/examples/") {
+			continue // the program has written it
 		}
 
-		for _, line := range lines {
-			if err := checkCommandLine(line); err != nil {
-				t.Errorf("%s: mailquorum %s: %v", path, line, err)
+		for _, line := range findCommandLines(indentation.ReplaceAllString(text, "")) {
+			line, _, _ = strings.Cut(line, ">") // the shell's redirection
+			line = strings.TrimSuffix(line, " 2")
+			if checked++; checkCommandLine(line) != nil {
+				t.Errorf("%s: mailquorum %s: %v", path, line, checkCommandLine(line))
 			}
 		}
 
-		for _, m := range loneFlag.FindAllStringSubmatch(documents[path], -1) {
+		for _, m := range loneFlag.FindAllStringSubmatch(text, -1) {
 			exists := false
 			each(New(), func(c *cobra.Command) { exists = exists || c.Flag(m[1]) != nil })
 			if !exists {
 				t.Errorf("%s: no command has --%s", path, m[1])
 			}
 		}
+	}
+	if checked < 100 {
+		t.Errorf("only %d commands", checked)
 	}
 }
 

@@ -109,22 +109,6 @@ func TestTheGuideHasThePortsOfEachRelay(t *testing.T) {
 	}
 }
 
-func TestTheCommandsOfTheGuides(t *testing.T) {
-	indentation := regexp.MustCompile(`(?m)^ +`) // of a code block in a list
-
-	pages := readGuides(t)
-	pages["docs/README.md"] = readDocuments(t)["docs/README.md"]
-
-	for page, text := range pages {
-		for _, line := range findCommandLines(indentation.ReplaceAllString(text, "")) {
-			line, _, _ = strings.Cut(line, ">") // the shell's redirection
-			if err := checkCommandLine(line); err != nil {
-				t.Errorf("%s: mailquorum %s: %v", page, line, err)
-			}
-		}
-	}
-}
-
 // fileOfServiceProvider returns the file of service-providers.md for so many customers.
 func fileOfServiceProvider(customers, dailyLimit int) string {
 	accounts := "accounts:\n  relay: {username: AKIAEXAMPLE, address: canary@example.net, smtp: email-smtp.eu-west-1.amazonaws.com"

@@ -70,7 +70,7 @@ func upTo(key, file string) string {
 }
 
 func TestNagiosHearsOfAnOutageWithoutDestinations(t *testing.T) {
-	manual, err := os.ReadFile("../docs/README.md")
+	manual, err := os.ReadFile("../docs/how-to.md")
 	if err != nil {
 		t.Fatal(err)
 	}

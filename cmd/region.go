@@ -214,7 +214,7 @@ func tryInvitation(cmd *cobra.Command, h setup.LocalHost, inv *setup.Invitation,
 	err := setup.TryInvitation(ctx, network.Dial, inv)
 	if errors.Is(err, mesh.ErrRefused) {
 		return fmt.Errorf("the invitation was used, replaced or revoked: get a new one with `mailquorum region add %s`. "+
-			"If that region has a host which is not yours, see Lost host in the runbook\n%w", inv.Region, err)
+			"If that region has a host which is not yours, see Lost host in /usr/share/doc/mailquorum/operations.md\n%w", inv.Region, err)
 	}
 	if err != nil {
 		cmd.PrintErrf("No coordinator answers. At least one must be running, with its TCP port open to this host:\n%v\n\n",

@@ -244,7 +244,7 @@ func failUnless(ok bool) error {
 }
 
 // version is a variable so that deploy/package/build.sh can set it.
-var version = "0.9.2"
+var version = "0.10.0"
 
 // Version returns the release's number, as MAJOR.MINOR.PATCH.
 func Version() string { return version }

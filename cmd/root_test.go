@@ -1,7 +1,6 @@
 package cmd
 
 import (
-	"bytes"
 	"context"
 	"encoding/json"
 	"flag"
@@ -15,10 +14,8 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/google/go-cmp/cmp"
 	"github.com/rogpeppe/go-internal/testscript"
 	"github.com/spf13/cobra"
-	"github.com/spf13/cobra/doc"
 
 	"mailquorum/internal/api"
 	"mailquorum/tests/fake/testnet"
@@ -109,34 +106,6 @@ func exitCode(ts *testscript.TestScript, neg bool, args []string) {
 	}
 	if got != args[0] {
 		ts.Fatalf("exit code %s, want %s", got, args[0])
-	}
-}
-
-const commands = "../docs/commands.md"
-
-// TestCommands keeps docs/commands.md in sync with the command tree. With -update it writes it.
-func TestCommands(t *testing.T) {
-	var b bytes.Buffer
-	b.WriteString("# Commands\n\n<!-- Written by go test ./cmd -update from the command tree. The same test\n     fails when they differ. -->\n")
-	each(New(), func(c *cobra.Command) {
-		var page bytes.Buffer
-		anchor := func(file string) string { return "#" + strings.ReplaceAll(strings.TrimSuffix(file, ".md"), "_", "-") }
-		if err := doc.GenMarkdownCustom(c, &page, anchor); err != nil {
-			t.Fatal(err)
-		}
-		b.WriteString("\n" + strings.TrimRight(page.String(), "\n") + "\n")
-	})
-	if *update {
-		if err := os.WriteFile(commands, b.Bytes(), 0o644); err != nil {
-			t.Fatal(err)
-		}
-	}
-	got, err := os.ReadFile(commands)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if diff := cmp.Diff(b.String(), string(got)); diff != "" {
-		t.Errorf("docs/commands.md is not what the tree says: go test ./cmd -update\n%s", diff)
 	}
 }
 

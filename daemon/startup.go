@@ -48,7 +48,8 @@ func reportStartup(ctx context.Context, n *node.Node, p *plan, notify func(strin
 func describeWait(r *roster.Roster, self roster.Node, peers []node.Peer) string {
 	if self.Joining {
 		return "waiting for `mailquorum apply` to admit this region. " +
-			"If it was a member before and has lost its state, it needs a new invitation: see \"Lost host\" in the runbook"
+			"If it was a member before and has lost its state, it needs a new invitation: " +
+			"see \"Lost host\" in /usr/share/doc/mailquorum/operations.md"
 	}
 
 	for i, s := range r.Services {

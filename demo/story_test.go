@@ -57,7 +57,6 @@ func TestStory(t *testing.T) {
 			b.Errorf("the pager has %+v, want one alert that is resolved", alerts)
 		}
 		b.checkLength(printed)
-		b.checkQuote("README.md", printed)
 		b.checkQuote(referencePage, printed)
 
 		time.Sleep(time.Hour) // until most of the recent mail is healthy again

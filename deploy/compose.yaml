@@ -1,4 +1,4 @@
-# mailquorum in containers on one Linux host. Load the image with `docker load -i mailquorum_0.9.2_amd64.oci.tar`.
+# mailquorum in containers on one Linux host. Load the image with `docker load -i mailquorum_0.10.0_amd64.oci.tar`.
 # Put mailquorum.yaml and secrets/ into ./config. The containers mount it read-only, as the user 65532:
 #
 #   sudo chown -R 65532 config
@@ -26,7 +26,7 @@
 name: mailquorum
 
 x-node: &node
-  image: localhost/mailquorum:0.9.2
+  image: localhost/mailquorum:0.10.0
   network_mode: host
   read_only: true
   cap_drop: [ALL]

@@ -189,7 +189,7 @@ func (h Host) CheckNeverSigned(s State) error {
 		return nil
 	}
 	return fmt.Errorf("this host has lost its state, and %s shows that it belongs to several regions: "+
-		"see Lost host in the runbook. If that monitor is gone, delete this file", applied)
+		"see Lost host in /usr/share/doc/mailquorum/operations.md. If that monitor is gone, delete this file", applied)
 }
 
 // RegionName returns the name of the host's region, or fallback before its first version.

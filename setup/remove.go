@@ -34,7 +34,7 @@ func (h Host) RemoveDomain(name string) (Removal, error) {
 	}
 	if len(before.Domains)+len(before.Routes) == 1 {
 		return Removal{}, fmt.Errorf("%s is the only domain in %s, and a monitor needs one. Add another first, "+
-			"or remove the whole monitor: see /usr/share/doc/mailquorum/README.md", name, h.File)
+			"or remove the whole monitor: see /usr/share/doc/mailquorum/how-to.md", name, h.File)
 	}
 
 	r := Removal{Before: before}

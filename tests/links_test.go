@@ -67,7 +67,8 @@ func TestLinksWorkInTheSource(t *testing.T) {
 	checkLinks(t, os.DirFS(".."), "*.md", "deploy/*.md", "docs/*.md", "docs/*/*.md")
 }
 
-func TestLinksWorkInThePackage(t *testing.T) {
+// installManual returns what the package has in /usr/share, apart from the manual pages.
+func installManual(t *testing.T) fs.FS {
 	if runtime.GOOS != "linux" {
 		t.Skip("the packages are built with GNU's tools")
 	}
@@ -76,5 +77,24 @@ func TestLinksWorkInThePackage(t *testing.T) {
 	if out, err := exec.CommandContext(t.Context(), "../deploy/package/docs.sh", share).CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}
-	checkLinks(t, os.DirFS(share), "doc/mailquorum/*.md", "doc/mailquorum/*/*.md")
+	return os.DirFS(share)
+}
+
+func TestLinksWorkInThePackage(t *testing.T) {
+	checkLinks(t, installManual(t), "doc/mailquorum/*.md", "doc/mailquorum/*/*.md")
+}
+
+func TestPagesForUsersNameNoTestAndNoFunction(t *testing.T) {
+	comment := regexp.MustCompile(`(?s)<!--.*?-->`)
+	forDevelopers := regexp.MustCompile("\\b(Test|Benchmark|Fuzz)[A-Z]\\w+|go test |\\w\\.go\\b|`[a-z]+\\.[A-Z][a-z][\\w.]*`")
+
+	share := installManual(t)
+	pages, _ := fs.Glob(share, "doc/mailquorum/*.md")
+	below, _ := fs.Glob(share, "doc/mailquorum/*/*.md")
+	for _, page := range append(pages, below...) {
+		text, err := fs.ReadFile(share, page)
+		if found := forDevelopers.FindAll(comment.ReplaceAll(text, nil), -1); err != nil || found != nil {
+			t.Errorf("%s names %q (%v)", page, found, err)
+		}
+	}
 }

@@ -12,19 +12,24 @@ import (
 	"github.com/yuin/goldmark/parser"
 
 	"mailquorum/deploy"
+	"mailquorum/docs"
 )
 
 // fileLink matches a Markdown link to another file of the repository, which is not served.
 var fileLink = regexp.MustCompile(`\[([^\]]+)\]\((?:\.\./)?([^#):][^):]*)\)`)
 
-// renderRunbook gives the headings the same anchors as GitHub does.
+// joinPages turns the links between the runbook and the page on operations into links within one page.
+var joinPages = strings.NewReplacer("(../docs/operations.md#", "(#", "(../deploy/RUNBOOK.md#", "(#")
+
+// renderRunbook appends the page on operations, to which many tickets lead. Headings get the same anchors as at GitHub.
 var renderRunbook = sync.OnceValues(func() (template.HTML, error) {
 	markdown := goldmark.New(
 		goldmark.WithExtensions(extension.Table),
 		goldmark.WithParserOptions(parser.WithAutoHeadingID()),
 	)
 	var b strings.Builder
-	err := markdown.Convert([]byte(fileLink.ReplaceAllString(deploy.Runbook, "$1 (`$2`)")), &b)
+	text := joinPages.Replace(deploy.Runbook + "\n" + docs.Operations)
+	err := markdown.Convert([]byte(fileLink.ReplaceAllString(text, "$1 (`$2`)")), &b)
 	return template.HTML(b.String()), err
 })
 

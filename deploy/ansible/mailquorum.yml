@@ -1,7 +1,7 @@
 # Sets mailquorum up on Debian hosts, and brings each later change to them. A run without a change
 # changes nothing. Copy it as playbook.yml beside mailquorum.yaml and secrets/, which Ansible Vault may encrypt:
 #
-#   ansible-playbook -i INVENTORY -e mailquorum_deb=mailquorum_0.9.2_amd64.deb playbook.yml
+#   ansible-playbook -i INVENTORY -e mailquorum_deb=mailquorum_0.10.0_amd64.deb playbook.yml
 #
 # The inventory's group mailquorum names each host after its region. The first host keeps the file, and
 # gets the signing key /etc/mailquorum/signing.key. Back that up, and keep that host the first.

@@ -15,7 +15,7 @@ install -d -g mailquorum -m 2750 /etc/mailquorum /etc/mailquorum/secrets
 if [ -d /run/systemd/system ]; then
 	systemctl daemon-reload
 	systemctl try-restart mailquorum.service ||
-		echo "mailquorum did not start again. The way back: /usr/share/doc/mailquorum/RUNBOOK.md, Upgrades" >&2
+		echo "mailquorum did not start again. The way back: /usr/share/doc/mailquorum/operations.md, Upgrades" >&2
 fi
 [ -e /etc/mailquorum/mailquorum.yaml ] || [ -e /var/lib/mailquorum/node.key ] ||
 	echo "Next: mailquorum init (on the first host), or mailquorum join FILE (on the others)"

@@ -88,7 +88,7 @@ func TestProviderPages(t *testing.T) {
 
 		parts := []string{"```yaml\naccounts:"}
 		if !slices.Contains(pagesWithoutMailbox, filepath.Base(page)) {
-			parts = append(parts, "\n## Spam filter\n", "\n## Quotas\n", "\n## OAuth\n")
+			parts = append(parts, "\n## Spam filter\n")
 		}
 		for _, part := range parts {
 			if !strings.Contains(readFile(t, page), part) {

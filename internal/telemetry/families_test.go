@@ -16,8 +16,9 @@ var update = flag.Bool("update", false, "write docs/metrics.md anew")
 
 // intro is the page up to its table, with ´ for each backtick. TestGrafanaEveryTwoMinutes runs its queries.
 const intro = "# Metrics\n" + `
-Each node serves its metrics at ´/metrics´; see [dashboards](dashboards.md). ´go test ./internal/telemetry -update´ writes
-this page.
+Each node serves its metrics at ´/metrics´; see [dashboards](dashboards.md).
+
+<!-- go test ./internal/telemetry -update writes this page. -->
 
 ## The usual questions
 

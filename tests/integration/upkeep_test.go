@@ -50,7 +50,7 @@ func TestUpkeepWithRPM(t *testing.T) {
 	h.await("lists the incident", "mailquorum incidents | grep "+firstOutage)
 	l.heal()
 	h.await("has closed it", "mailquorum incidents | grep '"+firstOutage+".*closed'")
-	backup, restore := runbook.BackupAndRestore(t, "../../deploy/RUNBOOK.md")
+	backup, restore := runbook.BackupAndRestore(t, "../../docs/operations.md")
 	h.run("set -e; " + backup)
 	h.run("rm /var/backups/mailquorum.tar.gz; systemctl start mailquorum-backup") // as the timer does
 

@@ -108,7 +108,7 @@ func (n *Node) recordForeignRoster(now time.Time, e wire.Envelope) {
 		f.logged = now
 		n.Log.Warn("a node uses another roster: its reports do not count",
 			"from", e.Node, "its_roster", f.hash, "our_roster", fmt.Sprintf("%x", n.Roster.Hash()),
-			"hint", "if this lasts, the nodes trust different signing keys: see the runbook")
+			"hint", "if this lasts, the nodes trust different signing keys: see Node silent in the runbook")
 	}
 	n.refusals.rosters[e.Node] = f
 }

@@ -1,4 +1,4 @@
-// Package runbook gives tests the runbook's own commands, so that they run what people will paste.
+// Package runbook gives tests the manual's own commands, so that they run what people will paste.
 package runbook
 
 import (
@@ -10,7 +10,7 @@ import (
 
 var shellBlock = regexp.MustCompile("(?s)```sh\n(.*?)```")
 
-// BackupAndRestore returns the two blocks of commands of that section in the runbook at a path. It ends the test if they are
+// BackupAndRestore returns the two blocks of commands of that section in the page at a path. It ends the test if they are
 // missing.
 func BackupAndRestore(t testing.TB, path string) (backup, restore string) {
 	t.Helper()
