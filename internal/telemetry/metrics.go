@@ -11,6 +11,9 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
 
 	"github.com/VictoriaMetrics/metrics"
 )
@@ -26,6 +29,12 @@ var latencyBuckets = []float64{
 type Metrics struct {
 	set    *metrics.Set
 	byName map[string]Family
+
+	scrapes atomic.Int32 // that are being answered
+
+	mu      sync.Mutex
+	text    []byte // of those scrapes; it is replaced, and never changed
+	written time.Time
 }
 
 // NewMetrics returns a set that holds build information only.
@@ -143,10 +152,35 @@ func (m *Metrics) family(line string) string {
 	return name[:max(0, strings.LastIndexByte(name, '_'))] // a histogram's _bucket, _sum or _count
 }
 
+// maxSharedAge is for how long scrapes that overlap share one text, which bounds their memory.
+const maxSharedAge = time.Second
+
 // ServeHTTP answers a scrape.
 func (m *Metrics) ServeHTTP(w http.ResponseWriter, _ *http.Request) {
+	m.scrapes.Add(1)
+	defer m.endScrape()
+
 	w.Header().Set("Content-Type", "text/plain; version=0.0.4; charset=utf-8")
-	m.WritePrometheus(w)
+	w.Write(m.shareText())
+}
+
+func (m *Metrics) shareText() []byte {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.text == nil || time.Since(m.written) >= maxSharedAge {
+		var text bytes.Buffer
+		m.WritePrometheus(&text)
+		m.text, m.written = text.Bytes(), time.Now()
+	}
+	return m.text
+}
+
+func (m *Metrics) endScrape() {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.scrapes.Add(-1) == 0 {
+		m.text = nil
+	}
 }
 
 // CounterFunc registers a counter whose value f returns at each scrape. The library has callbacks
