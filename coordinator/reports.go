@@ -1,6 +1,7 @@
 package coordinator
 
 import (
+	"context"
 	"io"
 	"time"
 
@@ -37,4 +38,9 @@ func (c *Coordinator) Canaries(id, domain string) (write func(io.Writer) error, 
 // SLA is records.Records.SLA.
 func (c *Coordinator) SLA(period api.Period, domain string) ([]api.SLA, error) {
 	return c.records.SLA(period, domain)
+}
+
+// SLAContext is records.Records.SLAContext.
+func (c *Coordinator) SLAContext(ctx context.Context, period api.Period, domain string) ([]api.SLA, error) {
+	return c.records.SLAContext(ctx, period, domain)
 }

@@ -2,6 +2,7 @@ package records
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -218,18 +219,24 @@ func (rs *Records) countedIncident(id string) (api.Incident, error) {
 // SLA returns the accounts of each month of a period, up to now: of all services, or of a domain's. A
 // route's name stands for a domain too. It returns api.ErrNotFound for a domain that was never watched.
 func (rs *Records) SLA(period api.Period, domain string) ([]api.SLA, error) {
+	return rs.SLAContext(context.Background(), period, domain)
+}
+
+// SLAContext is SLA for a reader who may leave. If ctx ends while it measures days that the background has not reached,
+// it saves what it has, and returns api.ErrMeasuring. A report that lacks no such day is always finished.
+func (rs *Records) SLAContext(ctx context.Context, period api.Period, domain string) ([]api.SLA, error) {
 	if rs.History == nil {
 		return nil, ErrNoHistory
 	}
 
 	log := rs.Terms()
-	var selected []string
+	selected := map[string]bool{}
 	for _, s := range log.Services() {
 		if domain == "" || s.IsOf(domain) {
-			selected = append(selected, s.Name)
+			selected[s.Name] = true
 		}
 	}
-	if selected == nil {
+	if len(selected) == 0 {
 		return nil, fmt.Errorf("%w: no domain or route %q was ever monitored", api.ErrNotFound, domain)
 	}
 
@@ -237,6 +244,7 @@ func (rs *Records) SLA(period api.Period, domain string) ([]api.SLA, error) {
 	now := time.Now()
 	isIncomplete := rs.IsCatchingUp(now)
 	meter := rs.NewMeter(now)
+	meter.stop = ctx
 
 	out := []api.SLA{}
 	for i := range period.Months {
@@ -246,7 +254,16 @@ func (rs *Records) SLA(period api.Period, domain string) ([]api.SLA, error) {
 			Terms:   log,
 			Measure: meter.Measure,
 			Read:    rs.ReadLanes,
+
+			SavedCount: meter.savedCount,
 		}
+		meter.Forget()
+		if domain == "" {
+			if err := meter.LoadAll(m.Margin()); err != nil {
+				return nil, err
+			}
+		}
+
 		accounts, err := rs.evaluateMonth(m, selected)
 		if err != nil {
 			return nil, err
@@ -262,7 +279,7 @@ func (rs *Records) SLA(period api.Period, domain string) ([]api.SLA, error) {
 	return out, nil
 }
 
-func (rs *Records) evaluateMonth(m terms.Month, services []string) (out []api.SLA, err error) {
+func (rs *Records) evaluateMonth(m terms.Month, isSelected map[string]bool) (out []api.SLA, err error) {
 	m.Maintenance = rs.ListMaintenance(m.Margin())
 	m.Incidents, err = rs.IncidentsBetween(m.Margin())
 	if err != nil {
@@ -270,7 +287,7 @@ func (rs *Records) evaluateMonth(m terms.Month, services []string) (out []api.SL
 	}
 
 	for _, s := range m.Services() {
-		if !slices.Contains(services, s.Name) {
+		if !isSelected[s.Name] {
 			continue
 		}
 		accounts, err := m.Evaluate(s)

@@ -123,6 +123,10 @@ func (rs *Records) ReadFigures(now time.Time) (map[string]api.ServiceFigures, er
 	}
 
 	meter := rs.NewMeter(now)
+	if err := meter.LoadAll(monthAgo.Add(-downtime.Lead), now); err != nil {
+		return nil, err
+	}
+
 	all := map[string]api.ServiceFigures{}
 	for _, service := range rs.Node.Roster.Services {
 		spans, err := meter.Measure(service.Name, monthAgo.Add(-downtime.Lead), now)
@@ -146,7 +150,8 @@ func (rs *Records) ReadFigures(now time.Time) (map[string]api.ServiceFigures, er
 		}
 
 		s.Name, s.Incidents = service.Name, incidents
-		confirmed := s.CountConfirmed(f.Day.Mail, day, spans, quorum.For(rs.Node.Roster, service.Name).Size())
+		regions := quorum.For(rs.Node.Roster, service.Name).Size()
+		confirmed := s.CountConfirmed(f.Day.Mail, day, spans, regions, s.Watch.CountScheduled)
 		f.Unconfirmed = confirmed.Unknown - f.Day.Mail.Unknown
 		all[service.Name] = f
 	}

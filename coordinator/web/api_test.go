@@ -1,6 +1,7 @@
 package web
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -85,7 +86,7 @@ func TestCanariesAreWhole(t *testing.T) {
 	}
 }
 
-func (s shelf) SLA(p api.Period, _ string) ([]api.SLA, error) {
+func (s shelf) SLAContext(_ context.Context, p api.Period, _ string) ([]api.SLA, error) {
 	return []api.SLA{
 		{
 			Service:  "mail",

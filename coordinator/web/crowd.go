@@ -34,6 +34,9 @@ const (
 	viewMaxAge = 5 * time.Second
 	slaMaxAge  = 5 * time.Minute
 
+	// slaPatience is for how long a stranger's report may measure the days that the background has not reached yet.
+	slaPatience = 750 * time.Millisecond
+
 	maxDocuments = 512
 )
 
@@ -217,7 +220,9 @@ func (s *publicServer) serveSLA(w http.ResponseWriter, r *http.Request) {
 			}
 		}
 
-		accounts, err := s.Reports.SLA(period, domain)
+		ctx, cancel := context.WithTimeout(r.Context(), slaPatience)
+		defer cancel()
+		accounts, err := s.Reports.SLAContext(ctx, period, domain)
 		if err != nil {
 			return err
 		}
@@ -239,6 +244,11 @@ func (s *publicServer) serve(
 	switch {
 	case errors.Is(err, api.ErrNotFound):
 		http.NotFound(w, r)
+	case errors.Is(err, api.ErrMeasuring):
+		seconds := strconv.Itoa(int(viewMaxAge.Seconds()))
+		w.Header().Set("Retry-After", seconds)
+		w.Header().Set("Refresh", seconds)
+		http.Error(w, "This report is being prepared. The page will show it in a few minutes.", http.StatusServiceUnavailable)
 	case err != nil:
 		http.Error(w, notAvailable, http.StatusServiceUnavailable)
 	default:

@@ -90,9 +90,7 @@ func (s *server) getBugReport(w http.ResponseWriter, r *http.Request) error {
 		return fmt.Errorf("%w: since: expected a duration such as 2h", api.ErrInvalid)
 	}
 
-	// A large report can take a busy host longer than the server's usual limit, which stays if this fails.
-	_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(5 * time.Minute))
-
+	allowLongWork(w)
 	archive, err := s.BugReport(since)
 	if err != nil {
 		return err
@@ -102,17 +100,24 @@ func (s *server) getBugReport(w http.ResponseWriter, r *http.Request) error {
 	return nil
 }
 
-func (s *server) readSLA(r *http.Request) (api.Period, []api.SLA, error) {
+// allowLongWork is for a large report, which can take a busy host longer than the server's usual limit. That stays if
+// this fails.
+func allowLongWork(w http.ResponseWriter) {
+	_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(5 * time.Minute))
+}
+
+func (s *server) readSLA(w http.ResponseWriter, r *http.Request) (api.Period, []api.SLA, error) {
+	allowLongWork(w)
 	period, err := api.ParsePeriod(r.PathValue("month"))
 	if err != nil {
 		return period, nil, err
 	}
-	accounts, err := s.Reports.SLA(period, queriedDomain(r))
+	accounts, err := s.Reports.SLAContext(r.Context(), period, queriedDomain(r))
 	return period, accounts, err
 }
 
 func (s *server) getSLA(w http.ResponseWriter, r *http.Request) error {
-	_, accounts, err := s.readSLA(r)
+	_, accounts, err := s.readSLA(w, r)
 	if err != nil {
 		return err
 	}
@@ -124,7 +129,7 @@ func (s *server) showSLA(w http.ResponseWriter, r *http.Request) error {
 		return choosePeriod(w, r)
 	}
 
-	period, accounts, err := s.readSLA(r)
+	period, accounts, err := s.readSLA(w, r)
 	if err != nil {
 		return err
 	}

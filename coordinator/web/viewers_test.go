@@ -28,7 +28,7 @@ func (h hooked) DomainOverview(domain string) api.Status {
 	return h.fixed.DomainOverview(domain)
 }
 
-func (h hooked) SLA(api.Period, string) ([]api.SLA, error) {
+func (h hooked) SLAContext(context.Context, api.Period, string) ([]api.SLA, error) {
 	h.hook()
 	return nil, nil
 }
@@ -121,4 +121,24 @@ func TestRequestsDoNotWaitAfterTheirReadersHaveGone(t *testing.T) {
 			patient.Wait()
 		})
 	}
+}
+
+// unmeasured is a history whose past takes for ever to measure.
+type unmeasured struct{ Reports }
+
+func (unmeasured) SLAContext(ctx context.Context, _ api.Period, _ string) ([]api.SLA, error) {
+	<-ctx.Done()
+	return nil, api.ErrMeasuring
+}
+
+func TestAPublicReportDoesNotWaitForThePastToBeMeasured(t *testing.T) {
+	f := domainOutage(2)
+	opt := optionsOf(f)
+	opt.Reports = unmeasured{}
+
+	w := httptest.NewRecorder()
+	PublicHandler(f, opt).ServeHTTP(w, httptest.NewRequest("GET", "/domains/d0.test/sla/"+time.Now().Format("2006"), nil))
+	wantEqual(t, "status", w.Code, http.StatusServiceUnavailable)
+	wantEqual(t, "seconds until the page asks again", w.Header().Get("Refresh"), "5")
+	wantTexts(t, "the page", w.Body.String(), []string{"being prepared"})
 }

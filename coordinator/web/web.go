@@ -6,6 +6,7 @@ package web
 import (
 	"bytes"
 	"cmp"
+	"context"
 	"embed"
 	"encoding/json"
 	"html/template"
@@ -56,7 +57,9 @@ type Reports interface {
 	// ListMail is cheap. Callers share the lists, and must not change them.
 	ListMail(api.Incident) (_ api.Report, ok bool)
 
-	SLA(period api.Period, domain string) ([]api.SLA, error)
+	// SLAContext returns api.ErrMeasuring if ctx ends while it measures past days. That work is not lost.
+	SLAContext(ctx context.Context, period api.Period, domain string) ([]api.SLA, error)
+
 	Canaries(incident, domain string) (write func(io.Writer) error, err error) // CSV, which may be large
 }
 

@@ -72,6 +72,14 @@ func readMail(in Input, service string, lanes []Lane) *mail {
 		timing:   in.Roster.Timing.WithDefaults(),
 	}
 
+	var n int64
+	for _, l := range lanes {
+		for _, s := range l.Series {
+			n += max(0, s.countBefore(m.window.to)-s.countBefore(m.window.from))
+		}
+	}
+	m.canaries = make([]canary, 0, n)
+
 	for _, l := range lanes {
 		from := &source{way{service, l.Route, l.Mailbox}, l.Region}
 		for i := range l.Series {
@@ -105,7 +113,7 @@ func (m *mail) addSeries(from *source, r *Series) {
 
 	if hasResult := r.Result.Outcome.HasArrived() || r.Result.HasFailed || r.Result.SetAside != ""; hasResult {
 		c := canary{Result: &r.Result, source: from, latency: r.Latency}.withoutAliasExcuse()
-		for n := r.countBefore(m.window.from); n < r.countBefore(m.window.to); n++ {
+		for n, end := r.countBefore(m.window.from), r.countBefore(m.window.to); n < end; n++ {
 			c.sent = r.sent(n)
 			m.canaries = append(m.canaries, c)
 		}
@@ -133,6 +141,12 @@ func mergeGroup(byService map[string]*mail) *mail {
 	group.canaries, group.scans, group.pauses, group.setup = nil, nil, nil, nil
 	group.parts = len(services)
 	group.isGroup = true
+
+	n := 0
+	for _, m := range byService {
+		n += len(m.canaries)
+	}
+	group.canaries = make([]canary, 0, n)
 
 	for _, service := range services {
 		m := byService[service]

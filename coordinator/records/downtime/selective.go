@@ -11,8 +11,12 @@ import (
 
 // findSelective returns the troubles of a group that hit some of its domains and spare others.
 func (m *mail) findSelective() []reach.Selective {
+	if !slices.ContainsFunc(m.canaries, m.isSlowOrLost) {
+		return nil
+	}
+
 	names, voters := m.quorum.Names(), m.quorum.Voters().Members()
-	var results []reach.Result
+	results := make([]reach.Result, 0, len(m.canaries))
 	for _, c := range m.canaries {
 		voter := slices.Index(names, c.region)
 		if voter < 0 || !c.IsTimely() && !m.isSlowOrLost(c) {

@@ -24,6 +24,10 @@ const (
 // Each lost canary counts for the time since the canary before it. So if a tenth of the mail is lost for 100 minutes,
 // about 10 count, although follow-ups come faster after a failure.
 func (m *mail) findShares(down periods) (degraded, losing periods) {
+	if !slices.ContainsFunc(m.canaries, m.isSlowOrLost) {
+		return nil, nil
+	}
+
 	sample := make([]canary, 0, len(m.canaries))
 	for _, c := range m.canaries {
 		isAnothersTrouble := c.isLocal && m.isGroup

@@ -60,55 +60,43 @@ type Account struct {
 }
 
 // ComputeAccount applies the rule to the minutes of a month, which begins at from.
-func ComputeAccount(r Rule, from time.Time, minutes []State, announced []Span) Account {
-	maintenance := maintenanceMinutes(r, from, len(minutes), announced)
-	down := make([]bool, len(minutes))
-	for i, s := range minutes {
-		down[i] = s == Down && !maintenance[i]
-	}
-	applyGranularity(down, maintenance, max(1, r.minutes(r.Granularity)))
-	counted := dropShortRuns(down, maintenance, r.minutes(r.Shortest))
+func ComputeAccount(r Rule, from time.Time, minutes Minutes, announced []Span) Account {
+	a := Account{Minutes: minutes.Len()}
+	period := max(1, r.minutes(r.Granularity))
+	pieces := cutPieces(minutes, findMaintenance(r, from, a.Minutes, announced), period)
+	applyGranularity(pieces, period)
+	dropShortRuns(pieces, r.minutes(r.Shortest))
 
-	a := Account{Minutes: len(minutes)}
 	last := ClassUp
-	for i, s := range minutes {
-		c := ClassUnknown
+	for _, p := range pieces {
+		c, sum := ClassUnknown, &a.Unknown
 		switch {
-		case maintenance[i]:
-			c = ClassMaintenance
-			a.Maintenance++
-		case counted[i]:
-			c = ClassDown
-			a.Down++
-		case s == Down || down[i]:
-			c = ClassBrief
-			a.Brief++
-		case s == Shared:
-			c = ClassShared
-			a.Shared++
-		case s == Losing:
-			c = ClassDegraded
-			a.Down++
-		case s == SharedLosing:
-			c = ClassDegraded
-			a.Shared++
-		case s == Up:
-			c = ClassUp
-			a.Up++
-		case s == Degraded:
-			c = ClassDegraded
-			a.Degraded++
-		default:
-			a.Unknown++
+		case p.isMaintenance:
+			c, sum = ClassMaintenance, &a.Maintenance
+		case p.isCounted:
+			c, sum = ClassDown, &a.Down
+		case p.state == Down || p.isDown:
+			c, sum = ClassBrief, &a.Brief
+		case p.state == Shared:
+			c, sum = ClassShared, &a.Shared
+		case p.state == Losing:
+			c, sum = ClassDegraded, &a.Down
+		case p.state == SharedLosing:
+			c, sum = ClassDegraded, &a.Shared
+		case p.state == Up:
+			c, sum = ClassUp, &a.Up
+		case p.state == Degraded:
+			c, sum = ClassDegraded, &a.Degraded
 		}
+		*sum += p.len()
 
 		if c != last {
-			a.beginRun(from.Add(time.Duration(i)*time.Minute), last, c)
+			a.beginRun(from.Add(time.Duration(p.begin)*time.Minute), last, c)
 		}
 		last = c
 	}
 
-	a.beginRun(from.Add(time.Duration(len(minutes))*time.Minute), last, ClassUp)
+	a.beginRun(from.Add(time.Duration(a.Minutes)*time.Minute), last, ClassUp)
 	return a
 }
 
@@ -124,13 +112,16 @@ func (a *Account) beginRun(at time.Time, last, next Class) {
 
 // CountExcluded returns how many minutes of a span an account counts as maintenance, and in how many of those mail was
 // down. from and minutes are those of ComputeAccount.
-func (a Account) CountExcluded(s Span, from time.Time, minutes []State) (excluded, down int) {
-	index := func(t time.Time) int { return firstMinute(from, t, len(minutes)) }
+func (a Account) CountExcluded(s Span, from time.Time, minutes Minutes) (excluded, down int) {
+	index := func(t time.Time) int { return firstMinute(from, t, a.Minutes) }
 	for _, r := range a.Runs {
-		for i := max(index(r.From), index(s.From)); r.Class == ClassMaintenance && i < min(index(r.To), index(s.To)); i++ {
-			excluded++
-			if minutes[i] >= Losing {
-				down++
+		if r.Class != ClassMaintenance {
+			continue
+		}
+		for _, part := range minutes.Slice(max(index(r.From), index(s.From)), min(index(r.To), index(s.To))) {
+			excluded += part.N
+			if part.State >= Losing {
+				down += part.N
 			}
 		}
 	}
@@ -140,68 +131,6 @@ func (a Account) CountExcluded(s Span, from time.Time, minutes []State) (exclude
 // firstMinute returns the index of the first of n minutes that begins at t or later.
 func firstMinute(from, t time.Time, n int) int {
 	return min(max(0, int((t.Sub(from)+time.Minute-1)/time.Minute)), n)
-}
-
-// maintenanceMinutes marks the minutes of announced maintenance, earliest first, up to the
-// rule's allowance.
-func maintenanceMinutes(r Rule, from time.Time, n int, announced []Span) []bool {
-	out := make([]bool, n)
-	for _, s := range announced {
-		for i, end := firstMinute(from, s.From, n), firstMinute(from, s.To, n); i < end; i++ {
-			out[i] = true
-		}
-	}
-
-	allowance := r.minutes(r.Maintenance)
-	for i := range out {
-		if out[i] {
-			out[i] = allowance > 0
-			allowance--
-		}
-	}
-	return out
-}
-
-// applyGranularity makes each period of n minutes down as a whole, or not at all.
-func applyGranularity(down, maintenance []bool, n int) {
-	for i := 0; i < len(down); i += n {
-		period := down[i:min(i+n, len(down))]
-		sum := 0
-		for _, d := range period {
-			if d {
-				sum++
-			}
-		}
-
-		for k := range period {
-			period[k] = 2*sum > len(period) && !maintenance[i+k]
-		}
-	}
-}
-
-// dropShortRuns keeps the runs of at least n minutes. Maintenance does not interrupt a run.
-func dropShortRuns(down, maintenance []bool, n int) []bool {
-	out := make([]bool, len(down))
-	for i := 0; i < len(down); {
-		if !down[i] {
-			i++
-			continue
-		}
-
-		end := i
-		sum := 0
-		for ; end < len(down) && (down[end] || maintenance[end]); end++ {
-			if down[end] {
-				sum++
-			}
-		}
-
-		if sum >= n {
-			copy(out[i:end], down[i:end])
-		}
-		i = end
-	}
-	return out
 }
 
 // AvailabilityRange returns the availability in percent, outside maintenance. Low assumes

@@ -7,16 +7,60 @@ import (
 	"mailquorum/internal/roster"
 )
 
-// Minutes returns the state of each whole minute of some spans, which must begin at a full minute. judge gives a span's
-// state. A minute has the state that holds at its end, so each span gets as many as downtime.Span.Minutes says.
-func Minutes(spans []downtime.Span, judge func(downtime.Span) State) (minutes []State) {
+// Minutes is the states of some whole minutes in a row. Most months have only a few stretches.
+type Minutes []Stretch
+
+// Stretch is N minutes with one state.
+type Stretch struct {
+	State State
+	N     int
+}
+
+// MinutesOf returns the minutes of some spans, which must begin at a full minute. judge gives a span's state. A minute
+// has the state that holds at its end, so each span gets as many as downtime.Span.Minutes says.
+func MinutesOf(spans []downtime.Span, judge func(downtime.Span) State) (all Minutes) {
 	for _, s := range spans {
-		state := judge(s)
-		for range s.Minutes() {
-			minutes = append(minutes, state)
+		if n := s.Minutes(); n > 0 {
+			all = append(all, Stretch{judge(s), n})
 		}
 	}
-	return minutes
+	return all
+}
+
+// Len returns the number of minutes.
+func (all Minutes) Len() (n int) {
+	for _, s := range all {
+		n += s.N
+	}
+	return n
+}
+
+// Slice returns the minutes whose indexes are in [begin, end).
+func (all Minutes) Slice(begin, end int) (part Minutes) {
+	at := 0
+	for _, s := range all {
+		if n := min(at+s.N, end) - max(at, begin); n > 0 {
+			part = append(part, Stretch{s.State, n})
+		}
+		at += s.N
+	}
+	return part
+}
+
+// Forget returns the minutes with those in [begin, end) as unknown.
+func (all Minutes) Forget(begin, end int) Minutes {
+	return slices.Concat(all.Slice(0, begin), Minutes{{Unknown, end - begin}}, all.Slice(end, all.Len()))
+}
+
+// FirstKnown returns the index of the first minute that is not unknown, or else Len.
+func (all Minutes) FirstKnown() (i int) {
+	for _, s := range all {
+		if s.State != Unknown {
+			break
+		}
+		i += s.N
+	}
+	return i
 }
 
 // AsMeasured judges a span as the service's users had it, whoever was at fault.

@@ -12,7 +12,7 @@ func TestMicrosoftsPresetExcludesNoMaintenance(t *testing.T) {
 	from := time.Date(2026, 6, 1, 0, 0, 0, 0, time.UTC)
 	minutes := slices.Concat(slices.Repeat([]State{Down}, 60), slices.Repeat([]State{Up}, 30*24*60-60))
 
-	a := ComputeAccount(rule, from, minutes, []Span{{from, from.Add(time.Hour)}})
+	a := ComputeAccount(rule, from, join(minutes), []Span{{from, from.Add(time.Hour)}})
 	if verdict, _ := rule.EvaluatePromise(a); a.Down != 60 || verdict != Broken {
 		t.Errorf("an hour down in a window = %d minutes, and the promise is %s; want 60, and broken", a.Down, verdict)
 	}

@@ -51,7 +51,7 @@ func (l Log) ListWindows(from, until time.Time) (all []api.Remark) {
 // findMaintenance returns the windows that count for a provider, cut to [since, until). Maintenance before the first
 // measurement must neither use up the allowance, nor make the time after it look like a gap in the monitoring. Future
 // maintenance may still be called off.
-func (e evaluation) findMaintenance(provider string, since, until time.Time) (windows []api.Remark, spans []sla.Span) {
+func (e *evaluation) findMaintenance(provider string, since, until time.Time) (windows []api.Remark, spans []sla.Span) {
 	for _, r := range e.Maintenance {
 		span := sla.Span{From: instant.Max(r.From, since), To: instant.Min(r.Until, until)}
 		if span.From.Before(span.To) && r.Excuses(e.service, provider) {
@@ -63,7 +63,7 @@ func (e evaluation) findMaintenance(provider string, since, until time.Time) (wi
 }
 
 // describeWindows returns the windows that have taken minutes out of an account. minutes are its states, from its start.
-func describeWindows(windows []api.Remark, a sla.Account, from time.Time, minutes []sla.State) (taken []api.Window) {
+func describeWindows(windows []api.Remark, a sla.Account, from time.Time, minutes sla.Minutes) (taken []api.Window) {
 	for _, r := range windows {
 		w := api.Window{ID: r.ID, From: r.From, Until: r.Until}
 		if !r.IsFromFile() {

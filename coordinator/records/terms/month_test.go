@@ -239,7 +239,7 @@ func TestOnlyCountedMinutesAreInferred(t *testing.T) {
 			{From: at(6), To: at(10), State: c.state, Suspects: c.suspects},
 		}
 		judge := sla.ChargedTo(acme.Name)
-		a := sla.ComputeAccount(c.rule, at(0), sla.Minutes(spans, judge), []sla.Span{{From: at(0), To: at(2)}})
+		a := sla.ComputeAccount(c.rule, at(0), sla.MinutesOf(spans, judge), []sla.Span{{From: at(0), To: at(2)}})
 		if got := countInferred(spans, judge, a.Runs); got != c.inferred || a.Down != c.down {
 			t.Errorf("%s: %d of %d minutes are inferred, want %d of %d", name, got, a.Down, c.inferred, c.down)
 		}

@@ -11,8 +11,10 @@ import (
 
 // CountConfirmed takes the count of a service's scheduled test messages in a range, and returns it as users are told of it
 // (promise 8). A message that was refused or has not arrived is not counted, unless it was sent while a quorum saw trouble.
-// spans are those of the range, and regions is how many make a quorum.
-func (s Service) CountConfirmed(all api.Mail, r api.Range, spans []downtime.Span, regions int) api.Mail {
+// spans are those of the range, and regions is how many make a quorum. count counts a part of the range.
+func (s Service) CountConfirmed(
+	all api.Mail, r api.Range, spans []downtime.Span, regions int, count func(from, to time.Time) api.Mail,
+) api.Mail {
 	if regions <= 1 || all.Failed+all.NotArrived()+all.Lost == 0 {
 		return all
 	}
@@ -22,7 +24,7 @@ func (s Service) CountConfirmed(all api.Mail, r api.Range, spans []downtime.Span
 	for _, trouble := range s.listConfirmed(spans) {
 		from = instant.Max(from, trouble.From)
 		if to := instant.Min(trouble.To, r.To); from.Before(to) {
-			seen = seen.Plus(s.Watch.CountScheduled(from, to))
+			seen = seen.Plus(count(from, to))
 			from = to
 		}
 	}
