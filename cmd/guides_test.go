@@ -53,7 +53,6 @@ func findWideRules(section string) (wide []string) {
 }
 
 func TestAllowRulesNameSenderAndRecipient(t *testing.T) {
-	// The guides once said the first two.
 	for _, harmful := range []string{
 		"Allow the canary's sender in the inbound policy.",
 		"A Workspace administrator can instead approve the sender under Apps.",

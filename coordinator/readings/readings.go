@@ -6,6 +6,8 @@ package readings
 import (
 	"time"
 
+	"golang.org/x/sync/semaphore"
+
 	"mailquorum/coordinator/records"
 	"mailquorum/coordinator/records/downtime"
 	"mailquorum/coordinator/records/history"
@@ -38,13 +40,13 @@ type Readings struct {
 
 	traffic  cacheSet[api.Traffic] // by services and time, or by incident
 	messages cacheSet[foundMessage]
-	turn     chan struct{} // capacity 1: full while one of these two is being read
+	reading  *semaphore.Weighted // held while one of these two is being read
 }
 
 // New returns empty caches.
 func New(rs *records.Records) *Readings {
 	bugs := &bugRecorder{log: rs.Node.Log}
-	rd := &Readings{records: rs, node: rs.Node, bugs: bugs, turn: make(chan struct{}, 1)}
+	rd := &Readings{records: rs, node: rs.Node, bugs: bugs, reading: semaphore.NewWeighted(1)}
 
 	rd.recent.bugs = bugs
 	rd.lastDay.bugs = bugs

@@ -1,6 +1,7 @@
 package readings
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"time"
@@ -89,12 +90,12 @@ func readInTurn[T any](rd *Readings, read func() (T, error)) func() (T, error) {
 		}
 		rd.records.Refresh()
 
-		select {
-		case rd.turn <- struct{}{}:
-			defer func() { <-rd.turn }()
-		case <-time.After(maxWaitForTurn):
+		ctx, cancel := context.WithTimeout(context.Background(), maxWaitForTurn)
+		defer cancel()
+		if rd.reading.Acquire(ctx, 1) != nil {
 			return value, api.ErrUnavailable
 		}
+		defer rd.reading.Release(1)
 
 		if value, err = read(); err != nil {
 			rd.node.Log.Warn("cannot read the history for the status page", "err", err)

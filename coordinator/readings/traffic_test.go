@@ -236,7 +236,7 @@ func TestAReadingLastsUntilItsBarsWouldHaveMoved(t *testing.T) {
 func TestAReadingGivesUpWithoutATurnOrAHistory(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		rd := fillHour(t)
-		rd.turn <- struct{}{}
+		rd.reading.TryAcquire(1)
 		asked := time.Now()
 		_, err := readInTurn(rd, loadAfter(0, 1))()
 		wantEqual(t, "error without a turn", err, api.ErrUnavailable)

@@ -9,6 +9,7 @@ import (
 
 	"mailquorum/internal/api"
 	"mailquorum/internal/duration"
+	"mailquorum/internal/plaintext"
 	"mailquorum/internal/roster"
 )
 
@@ -89,7 +90,7 @@ func squeeze(text string, limit int) string {
 		})
 		name := []rune(longest)
 		if len(name) <= shortestName {
-			return string(line[:limit-1]) + "…"
+			return plaintext.Shorten(string(line), limit, "…")
 		}
 
 		kept := max(shortestName, len(name)-(len(line)-limit), len(name)*3/4) - 1

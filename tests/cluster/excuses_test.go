@@ -84,7 +84,7 @@ func (b *bubble) countExcuses(service string) map[string]int {
 	return counts
 }
 
-// Port 25 is open in all of these. Each outage is played twice, since an excuse used to last for an hour.
+// Port 25 is open in all of these. Each outage is played twice, since an excuse of the first must not cover the second.
 func TestNoOutboundOutageIsExcusedWithoutEvidence(t *testing.T) {
 	t.Parallel()
 	const hostsToo = "the monitor's own hosts, " + either
