@@ -160,7 +160,8 @@ const (
 )
 
 // mayBeChance reports whether mail was failing so often before a blockage that its failures may have come in a row by
-// chance. If half of the mail is lost, for example, two failures in each of two regions prove nothing.
+// chance. If half of the mail is lost, for example, two failures in each of two regions prove nothing. Nor do overdue
+// canaries while others keep overtaking late mail.
 func (s *scope) mayBeChance(b *blockage) bool {
 	counts := make([]int, len(s.regions))
 	for _, c := range b.failures {
@@ -174,8 +175,13 @@ func (s *scope) mayBeChance(b *blockage) bool {
 	start := s.indexAt(b.failures[0].at)
 	background := s.samples[max(0, start-backgroundSamples):start]
 	failed := 0
-	for _, c := range background {
-		if !c.isLost() || c.IsScan || !s.routes.Has(c.Route) || s.isDuringBlockage(c.at) {
+	var timely time.Time // when the first of the later canaries arrived that were not overdue
+	for _, c := range slices.Backward(background) {
+		if c.kind == arrived && !c.hasFailed() {
+			timely = instant.Min(cmp.Or(timely, c.Known), c.Known)
+		}
+		isOvertaken := b.common.kind == absent && c.hasFailed() && !timely.IsZero() && timely.Before(c.at.Add(c.absence()))
+		if !c.isLost() && !isOvertaken || c.IsScan || !s.routes.Has(c.Route) || s.isDuringBlockage(c.at) {
 			continue
 		}
 		if !isDead(background, slice{byRoute, c.Route}) && !isDead(background, slice{byRegion, c.Region}) {
