@@ -246,3 +246,15 @@ func TestAFullHourHasNoRoomForOptionalCanaries(t *testing.T) {
 		}
 	}
 }
+
+func TestARestLeavesOutItsTurns(t *testing.T) {
+	g := &region{now: start}
+	g.Pacer = New(g.now, newRoster(1), 0, []observer.Route{{Route: 0}, {Route: 1}}, func(observer.Route) bool { return true })
+	g.run(time.Minute, verdict.Verdict{})
+
+	g.sent = nil
+	g.run(30*time.Minute, verdict.Verdict{RestsUntil: g.now.Add(10 * time.Minute)})
+	if len(g.sent) != 10 {
+		t.Errorf("%d turns, want the 10 of the last 20 minutes", len(g.sent))
+	}
+}

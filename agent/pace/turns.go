@@ -104,7 +104,8 @@ func (p *Pacer) takeTurns(now time.Time, result *verdict.Result, plan *Plan) {
 	for _, st := range p.schedules {
 		if !st.next.After(now) {
 			region, route := st.assign()
-			isLeftOut := st.isContent && isHourFull(result, st.service)
+			v := result.Verdicts[st.service]
+			isLeftOut := v != nil && (st.isContent && v.IsHourFull || now.Before(v.RestsUntil))
 			if l := p.lane(route); region == p.region && l != nil && !isLeftOut {
 				l.sent = now
 				plan.Canaries = append(plan.Canaries, Due{Route: l.Route})
@@ -113,7 +114,7 @@ func (p *Pacer) takeTurns(now time.Time, result *verdict.Result, plan *Plan) {
 					st.missed = l
 				}
 			}
-			p.replaceTurn(now, st, result.Verdicts[st.service], plan)
+			p.replaceTurn(now, st, v, plan)
 			st.advance(now)
 		}
 		p.repeatTurn(now, st, result.Verdicts[st.service], plan)
@@ -137,7 +138,7 @@ func (p *Pacer) repeatMissedTurn(now time.Time, st *schedule, plan *Plan) {
 func (p *Pacer) replaceTurn(now time.Time, st *schedule, v *verdict.Verdict, plan *Plan) {
 	st.watched = time.Time{}
 	region, route := st.assign()
-	if v == nil || st.isContent || route.Route >= p.roster.Services[st.service].TurnRoutes() {
+	if v == nil || st.isContent || now.Before(v.RestsUntil) || route.Route >= p.roster.Services[st.service].TurnRoutes() {
 		return
 	}
 

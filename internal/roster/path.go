@@ -154,6 +154,15 @@ func (p *Path) OwnEnd(route int) ProviderSet {
 // EndsAtMonitor reports whether the regions themselves receive the mail of a route. p may be nil.
 func (p *Path) EndsAtMonitor(route int) bool { return p.OwnEnd(route)&p.OfKind(Monitor) != 0 }
 
+// HasKnownReceiver reports whether some of the path's mail ends at the regions themselves or at a well-known provider,
+// and not at a server whose limits nobody knows. p may be nil.
+func (p *Path) HasKnownReceiver() bool {
+	return p != nil && slices.ContainsFunc(p.Routes, func(r PathRoute) bool {
+		receiver := p.Providers[r.Crosses[len(r.Crosses)-1]]
+		return receiver.Kind == Monitor || providers.IsKnownName(receiver.Name)
+	})
+}
+
 // Companies returns the providers without the domain's DNS. Domains with the same companies have the same
 // provider at each index.
 func (p *Path) Companies() []Provider { return p.List(^p.OfKind(DNS)) }

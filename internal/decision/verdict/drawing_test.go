@@ -27,6 +27,7 @@ package verdict
 //	U  it refuses a login with the right secret
 //	a  it bounces, as its sender fails SPF and DKIM
 //	B  it bounces, as our own account is blocked
+//	k  it is refused after DATA, and then overdue
 //
 // Several u, U or P in a row are one period, from the first to the last. It is over if another mark follows.
 //
@@ -75,6 +76,7 @@ var observationsByMark = map[byte]observation.Observation{
 	'l': {Outcome: probes.Delivered},
 	'h': {Outcome: probes.InFlight},
 	'?': {Outcome: probes.InFlight},
+	'k': {Outcome: probes.InFlight, Stage: probes.StageData, Reply: reply(451, "4.3.0")},
 	'x': {Outcome: probes.Bounced, Stage: probes.StageTransit, Reply: reply(554, "5.0.0")},
 	'g': {Outcome: probes.Bounced, Stage: probes.StageTransit, Reply: reply(554, "5.0.0"), Refusers: 1 << theGateway},
 	'b': {Outcome: probes.Bounced, Stage: probes.StageTransit, Reply: reply(550, "5.7.705")},
@@ -299,7 +301,7 @@ func (d *drawing) buildObservation(l line, column int) observation.Observation {
 		}
 	case mark == 'h' && l.released > 0:
 		o.Outcome, o.Known = probes.Delivered, start.Add(l.released)
-	case mark == 'h', mark == 'd':
+	case mark == 'h', mark == 'd', mark == 'k':
 		o.Known = d.now()
 	case mark == '?':
 		o.Known = o.Sent

@@ -278,8 +278,12 @@ func (f *followUps) askForProof() {
 	if p.hasLost { // that mail may only be held
 		unsent--
 	}
-	if turns := s.countSparedTurns(); turns > 0 && !p.HasSetback && unsent <= turns {
+	switch turns, b := s.countSparedTurns(), s.lastBlockage(); {
+	case turns == 0, p.HasSetback:
+	case unsent <= turns:
 		d.Since = p.at.Add(s.timing.Scale(maxTurnWait))
+	case b.until.Sub(b.from) < s.model.For: // nobody waits for this proof, so it takes the place of watchForRelapse
+		d.MinGap = s.timing.Scale(relapseWatch) / time.Duration(leastProof-turns)
 	}
 	d.Since = instant.Max(d.Since, p.at.Add(s.findProofDelay()))
 	f.addSeries(d)

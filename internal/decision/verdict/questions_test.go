@@ -110,6 +110,7 @@ var questions = map[string]func(judgement) string{
 	},
 	"patience": func(j judgement) string { return formatTime("until ", j.Proof.Until) },
 	"hour":     func(j judgement) string { return sayWhether(j.IsHourFull, "full") },
+	"rest":     func(j judgement) string { return formatTime("until ", j.RestsUntil) },
 	"usual-mx": func(j judgement) string { return sayWhether(j.MXUnchanged, "known to be usual") },
 	"changes": func(j judgement) string {
 		return joinEach(j.Changes(), "\n", func(c vote.Change) string { return formatTime(c.New+" at ", c.At) })

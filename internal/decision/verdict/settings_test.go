@@ -187,6 +187,8 @@ func (d *drawing) configureService(s *roster.Service, key, value string) {
 		}
 	case "accounts": // accounts=112: the outside account of each domain's first route, which has a daily limit
 		s.Routes[0].Reserves = []roster.Reserve{{Name: string(value[strings.Index(digits, s.Path.Domain)])}}
+	case "well-known": // the domain's mailboxes are at a well-known provider
+		s.Path.Providers[theMailbox].Name = "google"
 	case "no-path": // the service is a single route, which belongs to no domain
 		s.Path = nil
 	default:

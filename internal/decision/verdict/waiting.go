@@ -3,8 +3,6 @@ package verdict
 import (
 	"slices"
 	"time"
-
-	"mailquorum/internal/roster"
 )
 
 // A region sends no more follow-ups than it takes to show a stop. Mail that is under way is a test that is still running:
@@ -96,35 +94,4 @@ func (s *scope) waitingGap(b *blockage, alertAfter time.Duration) time.Duration 
 		return s.timing.Scale(refusalGap)
 	}
 	return s.timing.Deadline
-}
-
-// Some servers take only so much mail an hour from one domain for one recipient, and defer the rest: Stalwart takes 25
-// by default. Our own follow-ups would then be the next outage.
-const (
-	hourlyLimit = 25
-	maxTurnWait = 9*time.Minute + 30*time.Second // how long a proof may wait for scheduled canaries
-)
-
-// countSparedTurns returns how many canaries of the proof after the newest blockage are left to the schedule. That is
-// none, unless it is what keeps the hour of that blockage within hourlyLimit. Refused mail does not count there, and the
-// regions' own port 25 has no limit.
-func (s *scope) countSparedTurns() int {
-	b, service := s.lastBlockage(), s.service()
-	endsAtRegions := service.Path != nil && service.Path.Crossed()&service.Path.OfKind(roster.Monitor) != 0
-	if b == nil || b.common.kind == refused || s.parts != nil || s.isMinor() || endsAtRegions {
-		return 0
-	}
-
-	scheduled := int(s.timing.Scale(time.Hour)/service.Interval) + 1
-	toAlert := (s.runNeeded(false)+1)*s.voters.Len() - 1 // with those that date it, but not the first
-	excess := scheduled + toAlert + leastProof - hourlyLimit*s.routes.Len()
-	if turns := int(s.timing.Scale(maxTurnWait) / service.Interval); excess > 0 && excess <= turns {
-		return turns
-	}
-	return 0
-}
-
-// isHourFull reports whether a blockage of the last hour has left no room within hourlyLimit for a content canary.
-func (s *scope) isHourFull(now time.Time) bool {
-	return s.countSparedTurns() > 0 && now.Sub(s.lastBlockage().until) < s.timing.Scale(time.Hour)
 }
