@@ -8,6 +8,7 @@ import (
 
 	"mailquorum/internal/cluster/wire"
 	"mailquorum/internal/decision/observation"
+	"mailquorum/internal/instant"
 	"mailquorum/internal/roster"
 )
 
@@ -184,6 +185,8 @@ func (n *Node) sendReports(ctx context.Context) {
 		pause := n.Timing.Report
 		if n.IsStarting(time.Now()) {
 			pause = n.Timing.Tick
+		} else if len(n.Roster.Nodes) == 1 { // nobody waits for it, so it shares a wake-up with the other periodic work
+			pause = instant.UntilTick(time.Now(), pause)
 		}
 
 		select {
