@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"sync"
 	"time"
 
 	"mailquorum/coordinator/view"
@@ -21,6 +22,17 @@ type Customers struct {
 
 	// AreApart is the setting http.public_by_domain. With nil, they are once the monitor has had several domains.
 	AreApart *bool
+}
+
+// RenameCustomers replaces Config.Customers.Names.
+func (c *Coordinator) RenameCustomers(names map[string][]string) {
+	c.customers.Store(&customerNames{names: names})
+}
+
+// customerNames is Customers.Names, with what follows from them.
+type customerNames struct {
+	names    map[string][]string
+	oldTexts sync.Map // the results of withReaders
 }
 
 // addressText fixes the readers of an update or an announcement, and refuses a text that would tell one of them of
@@ -71,7 +83,7 @@ func (c *Coordinator) listNames() view.Names {
 	for _, domain := range c.listAllDomains() {
 		byDomain[domain] = []string{domain}
 	}
-	for domain, names := range c.cfg.Customers.Names {
+	for domain, names := range c.customers.Load().names {
 		byDomain[domain] = append(byDomain[domain], names...)
 	}
 	return view.NewNames(byDomain)
@@ -118,7 +130,8 @@ func (c *Coordinator) withReaders(r api.Remark) api.Remark {
 	}
 
 	version := [3]any{r.ID, r.Text, r.AreNamesChecked}
-	if known, ok := c.oldTexts.Load(version); ok {
+	oldTexts := &c.customers.Load().oldTexts
+	if known, ok := oldTexts.Load(version); ok {
 		r.Services, r.IsWithheld = known.(api.Remark).Services, known.(api.Remark).IsWithheld
 		return r
 	}
@@ -126,7 +139,7 @@ func (c *Coordinator) withReaders(r api.Remark) api.Remark {
 		r = c.addressOldText(r)
 	}
 	if !isCatchingUp {
-		c.oldTexts.Store(version, r)
+		oldTexts.Store(version, r)
 	}
 	return r
 }

@@ -108,6 +108,7 @@ func Run(ctx context.Context, o Options) error {
 	process := &process{
 		Options:     o,
 		configState: planner.configState,
+		asked:       make(chan struct{}, 1),
 		port:        keptPort{network: o.Network},
 		mainPort:    keptPort{network: o.Network},
 		publicPort:  keptPort{network: o.Network},
@@ -115,17 +116,25 @@ func Run(ctx context.Context, o Options) error {
 	log := newLogBuffer(o.Stderr)
 	defer log.close()
 
-	s := &supervisor{Options: o, planner: planner, newLogger: log.newLogger, run: process.runNode}
+	s := &supervisor{Options: o, planner: planner, newLogger: log.newLogger, run: process.runNode, asked: process.asked}
 	err := s.serve(ctx)
 	return errors.Join(err, process.close())
 }
 
-// supervisor runs a node, and restarts it within the process for each reload.
+// runningNode is what the supervisor can ask of a node that has started.
+type runningNode struct {
+	isAlive    func() bool
+	takeLabels func(*plan) bool // see process.takeLabels
+	reportNow  func()
+}
+
+// supervisor runs a node, and restarts it within the process for each reload that changes more than labels.
 type supervisor struct {
 	Options
 	planner   *planner
 	newLogger func(config.Log) *slog.Logger
-	run       func(ctx context.Context, p *plan, log *slog.Logger, ready func(isAlive func() bool)) error
+	run       func(ctx context.Context, p *plan, log *slog.Logger, ready func(runningNode)) error
+	asked     <-chan struct{} // a command has asked for this host's state, as it does after Host.RequestReload
 
 	log      *slog.Logger
 	good     *plan     // the last that started
@@ -204,20 +213,20 @@ func (s *supervisor) runOnce(ctx context.Context, p *plan) (next *plan, started 
 	running, stop := context.WithCancel(ctx)
 	var removed error
 	var wg sync.WaitGroup
-	watch := func() {
+	watch := func(n runningNode) {
 		defer stop()
-		next, removed = s.awaitReload(running, p)
+		next, removed = s.awaitReload(running, p, n)
 		s.stopping = time.Now()
 		if ctx.Err() != nil {
 			s.log.Info("stopping: this node leaves the mesh and closes its databases", "why", context.Cause(ctx))
 		}
 	}
 
-	err = s.run(running, p, s.log, func(isAlive func() bool) {
+	err = s.run(running, p, s.log, func(n runningNode) {
 		started = true
 		s.recordStart(p)
-		wg.Go(watch)
-		wg.Go(func() { feedWatchdog(running, s.Notify, isAlive) })
+		wg.Go(func() { watch(n) })
+		wg.Go(func() { feedWatchdog(running, s.Notify, n.isAlive) })
 	})
 	if running.Err() != nil && errors.Is(err, context.Canceled) {
 		err = nil
@@ -232,13 +241,32 @@ func (s *supervisor) recordStart(p *plan) {
 	if s.good != nil {
 		s.log.Info("started again", "took", time.Since(s.stopping).Round(time.Millisecond))
 	}
-	s.good = p
+	s.recordPlan(p)
+	s.Notify("READY=1")
+}
 
+func (s *supervisor) recordPlan(p *plan) {
+	s.good = p
 	if err := s.planner.recordStart(p); err != nil {
 		s.log.Error("cannot save the configuration", "err", err)
 	}
 	s.answerReload()
-	s.Notify("READY=1")
+}
+
+// relabel puts a new version in force at once, if it changes only labels. It reports whether it did.
+func (s *supervisor) relabel(current, next *plan, n runningNode) bool {
+	if bundle.Equal(next.newest, current.newest) || !n.takeLabels(next) {
+		return false
+	}
+
+	s.log.Info("the new configuration needs no restart", "version", next.newest.Version)
+	logProblems(s.log.Warn, "configuration: ", next.warnings)
+	if err := s.planner.prepareStart(next); err != nil {
+		s.log.Error("cannot save the configuration: after a restart, the peers must send it again", "err", err)
+	}
+	n.reportNow()
+	s.recordPlan(next)
+	return true
 }
 
 // answerReload tells a command that waits for its reload to look at the result.
@@ -248,11 +276,12 @@ func (s *supervisor) answerReload() {
 
 // awaitReload waits until a reload yields another plan, or the clock is set back. It returns nil when ctx ends. Its
 // only error is setup.ErrRemoved.
-func (s *supervisor) awaitReload(ctx context.Context, current *plan) (*plan, error) {
+func (s *supervisor) awaitReload(ctx context.Context, current *plan, n runningNode) (*plan, error) {
 	retry := time.Tick(current.newest.Roster.Timing.WithDefaults().Upkeep)
 	clock := newClockWatch(s.Hooks.ClockOffset)
 	for {
-		isRequested := false
+		isRequested, mayRelabel := false, false
+		var forwarded time.Time
 		select {
 		case <-ctx.Done():
 			return nil, nil
@@ -266,16 +295,18 @@ func (s *supervisor) awaitReload(ctx context.Context, current *plan) (*plan, err
 				s.Notify("RELOADING=1")
 				return current, nil
 			}
-
-			request := s.Host.ReloadRequest()
-			if request == s.request || request == "" {
+			if !s.takeRequest() {
 				continue
 			}
-			s.request = request
-			isRequested = true
+			isRequested, mayRelabel = true, current.isAlone
+		case <-s.asked:
+			if !s.takeRequest() {
+				continue
+			}
+			isRequested, mayRelabel = true, current.isAlone
 		case <-current.latest.Changed():
 			s.log.Info("received a newer configuration", "version", current.latest.Get().Version)
-			wait.For(ctx, forwardPause)
+			mayRelabel, forwarded = true, time.Now().Add(forwardPause)
 		case <-retry:
 			if current.refusal == nil || current.isAlone {
 				continue
@@ -285,6 +316,17 @@ func (s *supervisor) awaitReload(ctx context.Context, current *plan) (*plan, err
 		}
 
 		next, err := s.planner.makePlan(isRequested)
+		if err == nil && mayRelabel && s.relabel(current, next, n) {
+			current = next
+			continue
+		}
+
+		if !forwarded.IsZero() {
+			wait.For(ctx, time.Until(forwarded))
+			if err == nil && !bundle.Equal(next.newest, current.latest.Get()) { // one restart serves both
+				next, err = s.planner.makePlan(false)
+			}
+		}
 		switch {
 		case errors.Is(err, setup.ErrRemoved):
 			return nil, err
@@ -298,6 +340,16 @@ func (s *supervisor) awaitReload(ctx context.Context, current *plan) (*plan, err
 			return next, nil
 		}
 	}
+}
+
+// takeRequest reports whether a command has asked for a reload since the last call.
+func (s *supervisor) takeRequest() bool {
+	request := s.Host.ReloadRequest()
+	if request == s.request || request == "" {
+		return false
+	}
+	s.request = request
+	return true
 }
 
 // markPermanent wraps an error that a restart would meet again.

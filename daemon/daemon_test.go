@@ -100,9 +100,9 @@ func newRig(t *testing.T) *rig {
 	return r
 }
 
-func (r *rig) runStub(ctx context.Context, p *plan, _ *slog.Logger, ready func(func() bool)) error {
+func (r *rig) runStub(ctx context.Context, p *plan, _ *slog.Logger, ready func(runningNode)) error {
 	r.events.write("start " + titleOf(p))
-	ready(func() bool { return true })
+	ready(runningNode{isAlive: func() bool { return true }, takeLabels: func(*plan) bool { return false }})
 	<-ctx.Done()
 	r.events.write("stop " + titleOf(p))
 	return ctx.Err()
@@ -165,7 +165,7 @@ func TestReload(t *testing.T) {
 func TestAReloadIsAnsweredAfterItsResult(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t)
-		r.run = func(ctx context.Context, p *plan, log *slog.Logger, ready func(func() bool)) error {
+		r.run = func(ctx context.Context, p *plan, log *slog.Logger, ready func(runningNode)) error {
 			if titleOf(p) == "slow" {
 				time.Sleep(10 * time.Second)
 			}
@@ -196,7 +196,7 @@ func TestReloadOnAFailingHost(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t)
 		failing := 0
-		r.run = func(ctx context.Context, p *plan, log *slog.Logger, ready func(func() bool)) error {
+		r.run = func(ctx context.Context, p *plan, log *slog.Logger, ready func(runningNode)) error {
 			if failing > 0 {
 				failing--
 				return errors.New("too many open files")
@@ -219,7 +219,7 @@ func TestReloadOnAFailingHost(t *testing.T) {
 func TestReloadThatCannotStart(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t)
-		r.run = func(ctx context.Context, p *plan, log *slog.Logger, ready func(func() bool)) error {
+		r.run = func(ctx context.Context, p *plan, log *slog.Logger, ready func(runningNode)) error {
 			if titleOf(p) == "unstartable" {
 				time.Sleep(time.Second)
 				return errors.New("no start")
@@ -248,7 +248,7 @@ func TestReloadThatCannotStart(t *testing.T) {
 func TestANodeThatFailsEndsTheDaemon(t *testing.T) {
 	r := newRig(t)
 	broken := errors.New("the port is taken")
-	r.run = func(context.Context, *plan, *slog.Logger, func(func() bool)) error { return broken }
+	r.run = func(context.Context, *plan, *slog.Logger, func(runningNode)) error { return broken }
 	if err := r.serve(t.Context()); !errors.Is(err, broken) || errors.As(err, new(PermanentError)) {
 		t.Errorf("ended with %v", err)
 	}
@@ -259,7 +259,7 @@ func TestDamagedJournal(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t)
 		damage := sqlite.ErrCorrupt
-		r.run = func(ctx context.Context, p *plan, log *slog.Logger, ready func(func() bool)) error {
+		r.run = func(ctx context.Context, p *plan, log *slog.Logger, ready func(runningNode)) error {
 			found := damage
 			damage = nil
 			ctx, end := untilDamaged(ctx, func() error { return found })
@@ -280,7 +280,7 @@ func TestStopDuringReload(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t)
 		ctx, cancel := context.WithCancel(t.Context())
-		r.run = func(running context.Context, p *plan, log *slog.Logger, ready func(func() bool)) error {
+		r.run = func(running context.Context, p *plan, log *slog.Logger, ready func(runningNode)) error {
 			defer cancel()
 			return r.runStub(running, p, log, ready)
 		}

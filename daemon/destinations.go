@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"mailquorum/agent"
@@ -212,6 +213,35 @@ func configChange(before, now *plan, at time.Time) (c notify.Change, isOurs bool
 		coordinators = append(coordinators, n.Name)
 	}
 	return c, notify.CoordinatorRank(fmt.Sprint("version/", version), now.self.Name, coordinators) == 0
+}
+
+// addChangeEvents adds the task that sends the events of announceChange.
+func (a *assembly) addChangeEvents(destinations []notify.Changer) {
+	a.changes = make(chan notify.Change, 16)
+	a.background = append(a.background, func(ctx context.Context) {
+		var wg sync.WaitGroup
+		defer wg.Wait()
+		for {
+			select {
+			case <-ctx.Done():
+				return
+			case change := <-a.changes:
+				for _, to := range destinations {
+					wg.Go(func() { sendChange(ctx, change, to, a.Node.Log) })
+				}
+			}
+		}
+	})
+}
+
+// announceChange has the change event of a new version sent, if that is this coordinator's turn. It does not block.
+func (a *assembly) announceChange(before, now *plan) {
+	if change, isOurs := configChange(before, now, time.Now()); isOurs {
+		select {
+		case a.changes <- change:
+		default: // the node is stopping
+		}
+	}
 }
 
 // sendChange sends a change event. It tries three times, 30 s apart, as PagerDuty advises.

@@ -15,6 +15,7 @@ import (
 
 	"mailquorum/agent/journal"
 	"mailquorum/coordinator"
+	"mailquorum/coordinator/notify"
 	"mailquorum/coordinator/records/history"
 	"mailquorum/coordinator/records/store"
 	"mailquorum/internal/cluster/node"
@@ -71,6 +72,7 @@ func (w Network) isPortFreed(failure error) bool {
 type process struct {
 	Options
 	configState func() wire.Config
+	asked       chan struct{} // see supervisor.asked
 
 	journal  *journal.Journal
 	store    *store.Store
@@ -79,7 +81,7 @@ type process struct {
 	claims   node.Claims
 	port     keptPort
 	setups   *node.Setups
-	previous *plan  // of the last run that started
+	previous *plan  // of the last run that started, with its newest labels
 	lastBoot uint64 // of that run
 
 	pagers []setup.Pager // the configured ones and the former; nil until a coordinator has read them
@@ -97,6 +99,9 @@ type assembly struct {
 
 	mux    *http.ServeMux
 	public http.Handler // the public view; nil without a coordinator
+	pages  atomic.Pointer[pages]
+
+	changes chan notify.Change // see announceChange
 
 	isLoginClosed atomic.Bool // for lack of a valid web.yml
 	optionalPorts []*optionalPort
@@ -115,8 +120,8 @@ func (a *assembly) close() {
 }
 
 // runNode runs a node and its jobs with one plan, until ctx ends. It calls ready once the node listens.
-func (p *process) runNode(ctx context.Context, plan *plan, log *slog.Logger, ready func(isAlive func() bool)) error {
-	a := &assembly{plan: plan, log: log, mux: http.NewServeMux()}
+func (p *process) runNode(ctx context.Context, first *plan, log *slog.Logger, ready func(runningNode)) error {
+	a := &assembly{plan: first, log: log, mux: http.NewServeMux()}
 	defer a.close()
 	if err := p.assemble(ctx, a); err != nil {
 		return err
@@ -128,18 +133,42 @@ func (p *process) runNode(ctx context.Context, plan *plan, log *slog.Logger, rea
 	for _, task := range a.background {
 		wg.Go(func() { task(ctx) })
 	}
-	wg.Go(func() { reportStartup(ctx, a.Node, plan, p.Notify) })
+	wg.Go(func() { reportStartup(ctx, a.Node, first, p.Notify) })
 
-	p.previous = plan
+	p.previous = first
 	defer func() { p.lastBoot = a.Node.Boot() }()
 	if a.Coordinator != nil {
 		defer p.keepLastStates(a)
 	}
-	ready(a.Node.IsAlive)
+	ready(runningNode{
+		isAlive:    a.Node.IsAlive,
+		takeLabels: func(next *plan) bool { return p.takeLabels(a, next) },
+		reportNow:  a.Node.ReportNow,
+	})
 	if p.Hooks.Started != nil {
 		p.Hooks.Started(a.Parts)
 	}
 	return errors.Join(a.Node.Run(ctx), stop())
+}
+
+// takeLabels gives the running node the labels of a plan. It does nothing, and returns false, if a start with that plan
+// could change anything else.
+func (p *process) takeLabels(a *assembly, next *plan) bool {
+	before := p.previous
+	lacksNothing := before.refusal == nil && next.refusal == nil && !a.isLoginClosed.Load()
+	isSameHost := before.isAlone == next.isAlone && before.newest.IsSignedBy(next.newest.Signer) &&
+		before.newest.Roster.Hash() == next.newest.Roster.Hash()
+	if !lacksNothing || !isSameHost || !before.node.DiffersOnlyInLabels(next.node) {
+		return false
+	}
+
+	if a.Coordinator != nil {
+		a.Coordinator.RenameCustomers(next.node.File.CustomerNames())
+		p.buildPages(a, next.node)
+		a.announceChange(before, next)
+	}
+	p.previous = next
+	return true
 }
 
 // keepLastStates keeps the states of a coordinator that has stopped. That runs the code of the status page.
@@ -190,6 +219,7 @@ func (p *process) assemble(ctx context.Context, a *assembly) error {
 
 	a.Node.HandleHealth(a.mux)
 	a.mux.HandleFunc("GET "+RegionsPath, func(w http.ResponseWriter, _ *http.Request) {
+		wait.Signal(p.asked)
 		w.Header().Set("Content-Type", "application/json")
 		_ = json.NewEncoder(w).Encode(setup.DescribeRegions(a.Node)) // the client has gone
 	})

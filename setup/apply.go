@@ -290,7 +290,8 @@ func (s *signer) signMembers() error {
 
 // await surveys the regions until each is done, or Wait has passed. It returns their last states.
 func (s *signer) await(ctx context.Context, isDone func(RegionState) bool) (states []RegionState, err error) {
-	end := time.Now().Add(s.Wait)
+	began := time.Now()
+	end := began.Add(s.Wait)
 	isPending := func(r RegionState) bool { return !isDone(r) }
 
 	for {
@@ -304,10 +305,14 @@ func (s *signer) await(ctx context.Context, isDone func(RegionState) bool) (stat
 
 		isComplete := err == nil && !slices.ContainsFunc(states, isPending)
 		isLate := time.Now().After(end)
+		pause := pollEvery
+		if time.Since(began) < pollEvery {
+			pause = firstPolls
+		}
 		switch {
 		case isComplete, isLate && states != nil:
 			return states, nil
-		case isLate || !wait.For(ctx, pollEvery):
+		case isLate || !wait.For(ctx, pause):
 			return states, fmt.Errorf("run this again: version %d may not have reached the hosts: %w",
 				s.newest.Version, cmp.Or(ctx.Err(), err))
 		}

@@ -78,6 +78,8 @@ func (h Host) reloadDaemon(
 		return nil, err
 	}
 
+	daemon.AskState(ctx, daemon.Listen) // that makes it look for the request now
+
 	end := time.Now().Add(limit)
 	for time.Now().Before(end) && wait.For(ctx, 100*time.Millisecond) {
 		if h.IsReloadPending() {

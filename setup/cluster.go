@@ -1,6 +1,7 @@
 package setup
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"encoding/json"
@@ -25,9 +26,10 @@ import (
 
 const (
 	pollEvery    = 250 * time.Millisecond
-	callTimeout  = 30 * time.Second // for the answer to a call from the signer, which may include Probe
-	retryTimeout = 3 * time.Second  // of a call to an address that has never answered: see callAll
-	maxCall      = 4 << 20          // bytes of a request or an answer
+	firstPolls   = 50 * time.Millisecond // until pollEvery has passed: a change of labels is that quick
+	callTimeout  = 30 * time.Second      // for the answer to a call from the signer, which may include Probe
+	retryTimeout = 3 * time.Second       // of a call to an address that has never answered: see callAll
+	maxCall      = 4 << 20               // bytes of a request or an answer
 )
 
 // request is the signer's call to a node that listens. Each connection carries one, and its answer, as JSON.
@@ -302,7 +304,10 @@ func (c *cluster) call(ctx context.Context, address string, offer, probe bool) (
 		return nil, errors.New("it hung up")
 	}
 
-	a.newest, _ = bundle.Open(a.Bundle)
+	a.newest = c.newest
+	if c.newest == nil || !bytes.Equal(a.Bundle, c.newest.Signed) {
+		a.newest, _ = bundle.Open(a.Bundle)
+	}
 	if !a.newest.IsSignedBy(c.key.Public()) {
 		return nil, errors.New("it trusts another signing key")
 	}
@@ -312,11 +317,11 @@ func (c *cluster) call(ctx context.Context, address string, offer, probe bool) (
 // isKnownKey reports whether the newest version or the one before it lists a key. A node that has just
 // been removed must learn of that, and may be the only one that can tell the others.
 func (c *cluster) isKnownKey(key roster.PublicKey) bool {
-	rosters := c.newest.Rosters
-	return slices.ContainsFunc(rosters[max(0, len(rosters)-2):], func(text json.RawMessage) bool {
-		r, err := roster.Decode(text)
-		return err == nil && slices.ContainsFunc(r.Nodes, func(n roster.Node) bool { return n.Has(key) })
-	})
+	lists := func(r *roster.Roster) bool {
+		return r != nil && slices.ContainsFunc(r.Nodes, func(n roster.Node) bool { return n.Has(key) })
+	}
+	before := c.newest.Rosters[max(0, len(c.newest.Rosters)-2)]
+	return lists(c.newest.Roster) || lists(c.newest.Roster.Earlier(roster.HashOf(before)))
 }
 
 // callAll calls all addresses at once, and returns the answers by address. The error wraps

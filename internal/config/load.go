@@ -47,6 +47,8 @@ type Node struct {
 	DeadMan      secret.Secret     // the URL
 	History      secret.Secret     // the address of PostgreSQL
 	Token        secret.Secret     // for writing to the API
+
+	inputs map[string][sha256.Size]byte // digests of what the Source has given
 }
 
 // NodeAccount is an account with a region's login as Username and Address.
@@ -136,7 +138,8 @@ func (f *File) Load(region string, source Source) (*Node, error) {
 	n.LocalURL = "http://" + net.JoinHostPort(cmp.Or(host, "localhost"), strconv.Itoa(port))
 
 	d := &document{file: f.doc.file, lines: f.doc.lines, positions: f.doc.positions, failed: map[string]bool{}}
-	l := loader{d, n, source}
+	n.inputs = map[string][sha256.Size]byte{}
+	l := loader{d, n, recordingSource{source, n.inputs}}
 	if g.Jobs.Includes(roster.Agent) {
 		l.loadAgent()
 	}

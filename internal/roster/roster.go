@@ -60,7 +60,7 @@ func (r *Roster) Encode() []byte {
 // Decode reverses Encode. It skips the fields of later releases, but the roster's hash covers
 // them, so that all releases agree on it. The caller must not change the result.
 func Decode(text []byte) (*Roster, error) {
-	r := &Roster{signedHash: hashOf(text)}
+	r := &Roster{signedHash: HashOf(text)}
 	if err := json.Unmarshal(text, r); err != nil {
 		return nil, fmt.Errorf("decoding a roster: %w", err)
 	}
@@ -88,10 +88,11 @@ func (r *Roster) Hash() [8]byte {
 	if r.signedHash != [8]byte{} {
 		return r.signedHash
 	}
-	return hashOf(r.Encode())
+	return HashOf(r.Encode())
 }
 
-func hashOf(text []byte) [8]byte {
+// HashOf returns the hash of an encoded roster.
+func HashOf(text []byte) [8]byte {
 	sum := sha256.Sum256(text)
 	return [8]byte(sum[:8])
 }

@@ -168,7 +168,7 @@ func TestTheHashCoversUnknownFields(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if r.Hash() != hashOf(text) || r.Hash() == good().Hash() {
+	if r.Hash() != HashOf(text) || r.Hash() == good().Hash() {
 		t.Errorf("the hash %x is not that of the signed text", r.Hash())
 	}
 }

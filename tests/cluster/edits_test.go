@@ -83,7 +83,7 @@ var fileEdits = []struct {
 	pairs    []string
 	isUndone bool // ten minutes later
 }{
-	{"none", []string{`name: demo`, "$0 # a comment"}, false},
+	{"none", []string{`name: demo`, "$0\nlog: {level: info}"}, false}, // the default, but the hosts start again
 	{"remove-gateway", []string{`(account: c001.*), gateway: acme`, "$1"}, false},
 	{"remove-others-gateway", []string{`(account: c002.*), gateway: acme`, "$1"}, false},
 	{"add-gateway", []string{`(account: c001.*\])}`, "$1, gateway: acme}"}, false},

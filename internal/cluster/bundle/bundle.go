@@ -50,7 +50,7 @@ var ErrTooLarge = fmt.Errorf("the file, its secrets and its certificates take mo
 
 // Sign signs content that has at least one roster. It drops the oldest rosters if they do not fit;
 // new nodes can then no longer verify the incidents of that time. The error is ErrTooLarge, or
-// says that a roster is malformed.
+// says that the last roster is malformed.
 func Sign(c Content, key roster.PrivateKey) (*Bundle, error) {
 	for {
 		plain, err := json.Marshal(&c)
@@ -105,16 +105,25 @@ func (b *Bundle) decode(body []byte) error {
 		return errors.New("it has no roster")
 	}
 
-	byHash := map[[8]byte]*roster.Roster{}
-	for _, text := range b.Rosters {
-		r, err := roster.Decode(text)
-		if err != nil {
-			return err
-		}
-		byHash[r.Hash()] = r
-		b.Roster = r
+	var err error
+	if b.Roster, err = roster.Decode(b.Rosters[len(b.Rosters)-1]); err != nil {
+		return err
 	}
-	b.Roster.Earlier = func(hash [8]byte) *roster.Roster { return byHash[hash] }
+
+	// The earlier ones may be megabytes, and are rarely needed.
+	byHash := map[[8]byte]func() *roster.Roster{}
+	for _, text := range b.Rosters {
+		byHash[roster.HashOf(text)] = sync.OnceValue(func() *roster.Roster {
+			r, _ := roster.Decode(text) // a malformed one is unknown
+			return r
+		})
+	}
+	b.Roster.Earlier = func(hash [8]byte) *roster.Roster {
+		if decode := byHash[hash]; decode != nil {
+			return decode()
+		}
+		return nil
+	}
 	return nil
 }
 
