@@ -19,13 +19,16 @@ var ReadmeMonitors = []Monitor{
 	{"two mailboxes, three hosts", "regions a b c\noutside 1"},
 }
 
+// OneHostAtGoogle is the first of the ReadmeMonitors, with the domain's mailboxes at a provider that has no hourly limit.
+var OneHostAtGoogle = Monitor{"two mailboxes, one host, at Google", "regions a\noutside 1\ndomain example.com acme google"}
+
 // Targets returns the faults that are measured with one of the ReadmeMonitors. A stop must alert within the time that
 // `mailquorum config check` prints for the README's file.
 func (m Monitor) Targets() []Target {
 	stop := func(name, fault string) Target {
 		t := watched(name, fault, 0, 5*minute)
 		t.Alert95 = 7*minute + 15*second
-		if m == ReadmeMonitors[0] && fault != refuse { // the proof of the end waits for two turns
+		if m == ReadmeMonitors[0] && fault != refuse || m == OneHostAtGoogle && fault == holdOut { // the proof of the end waits for two turns
 			t.Close = 10 * minute
 		}
 		return t

@@ -14,24 +14,15 @@ func printDowntime() {
 ## Downtime
 
 These are the minutes that [the reports give](design/downtime.md) for a fault whose length is known: the mean of up to %d trials, with the least and the most in brackets.
-Held mail is held in both directions. The targets are for inbound mail.
+Held mail is held in both directions.
 
-| the truth, in minutes | inbound: down | degraded | unknown | outbound: down | target |
-|---|---|---|---|---|---|
+| the truth, in minutes | inbound: down | degraded | unknown | outbound: down |
+|---|---|---|---|---|
 `, n)
 
 	for _, t := range sim.Truths {
 		in, out := t.Play(*seed, n)
-		target := fmt.Sprintf("%g to %g", t.Least, t.Most)
-		switch {
-		case t.IsFigure:
-			target = ""
-		case t.IsUnseen:
-			target = fmt.Sprintf("none, and not up (%.1f were)", in.Up)
-		}
-
-		fmt.Printf("| %s | %.1f (%g to %g) | %.1f | %.1f | %.1f | %s |\n",
-			t.Name, in.Down, in.Least, in.Most, in.Degraded, in.Unknown, out.Down, target)
+		fmt.Printf("| %s | %.1f (%g to %g) | %.1f | %.1f | %.1f |\n", t.Name, in.Down, in.Least, in.Most, in.Degraded, in.Unknown, out.Down)
 		want(t.IsMet(in), "%s: %.1f minutes of downtime", t.Name, in.Down)
 	}
 
@@ -52,12 +43,10 @@ func printHealthyMonths(name string, n int) {
 		}
 	}
 
-	target := fmt.Sprintf("none, and at most %d unknown, in each direction", sim.HealthyUnknown)
 	for _, d := range api.Directions {
 		want(worst[d].Down == 0 && worst[d].Unknown <= sim.HealthyUnknown, "a healthy month of %s mail: %+v", d, worst[d])
 	}
 
 	in := worst[roster.Inbound]
-	fmt.Printf("| %s | %g | %g | %g | %g | %s |\n",
-		name, in.Down, in.Degraded, in.Unknown, worst[roster.Outbound].Down, target)
+	fmt.Printf("| %s | %g | %g | %g | %g |\n", name, in.Down, in.Degraded, in.Unknown, worst[roster.Outbound].Down)
 }

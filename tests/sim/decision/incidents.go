@@ -17,8 +17,9 @@ const incidentsIntroduction = `
 These are public incidents of 2018 to 2026. Their files in tests/scenario/incidents give the sources. Where a source has no share or delay, that is assumed.
 Each counts by what at least half of its plays give. The number of plays is %d.
 
-The first table is for the reference file, with one test mailbox and one relay. That would probably not see trouble with "some mailboxes", "some correspondents" or certain
-links, so those incidents count as neither alert nor ticket. The second table shows them with eight test mailboxes, with two outside accounts, or as if our link were affected.
+The table is for the reference file, with one test mailbox and one relay. That would probably not see trouble with "some mailboxes", "some correspondents" or certain
+links, so those incidents count as neither alert nor ticket. ` + "`go run ./tests/sim/decision -only incidents`" + ` also lists each incident, and plays those with eight test
+mailboxes, with two outside accounts, or as if our link were affected.
 
 "Only a notice" means that no test message shows it, but its source has the provider's own incident number or status page. The monitor shows it if it reads that
 provider's notices, and [may open a ticket](status-page.md#what-the-providers-say). The notices themselves are not simulated.
@@ -88,11 +89,14 @@ func isInSight(story *scenario.Scenario) bool {
 }
 
 func printIncidents() {
-	n := max(1, *trials/100)
+	n, isListed := max(2, *trials/100), *only != ""
 	var rows strings.Builder
 	counts := fatesByKind{}
 	for _, s := range loadIncidents() {
-		alerted, ticketed := splitByNotification(sim.PlayIncident(s, *seed, n))
+		var alerted, ticketed sim.Trials
+		if isListed || isReal(s) && isInSight(s) {
+			alerted, ticketed = splitByNotification(sim.PlayIncident(s, *seed, n))
+		}
 		fmt.Fprintf(&rows, "| %s | %s | %d | %s | %d | %s |\n",
 			s.Name, kindOf(s), len(alerted), meanTime(alerted, sim.Alerted), len(ticketed), meanTime(ticketed, sim.Ticketed))
 
@@ -104,9 +108,11 @@ func printIncidents() {
 	fmt.Printf(incidentsIntroduction, n)
 	counts.print("")
 
-	fmt.Print("\nHere is each of them, and some partial faults that are made up.\n\n",
-		"| incident | kind | plays with an alert | first alert after | plays with only a ticket "+
-			"| first ticket after |\n|---|---|---|---|---|---|\n", rows.String())
+	if isListed {
+		fmt.Print("\nHere is each of them, and some partial faults that are made up.\n\n",
+			"| incident | kind | plays with an alert | first alert after | plays with only a ticket "+
+				"| first ticket after |\n|---|---|---|---|---|---|\n", rows.String())
+	}
 }
 
 // splitByNotification returns the trials with an alert, and those with only a ticket.

@@ -58,7 +58,7 @@ func isChosen(name string) bool { return regexp.MustCompile(*only).MatchString(n
 
 const introduction = `# The decision, measured
 
-` + "`make sim`" + ` writes this page (-trials %d -days %d -seed %d), and fails if a target is missed. ` +
+` + "`make sim`" + ` writes this page (-trials %d -days %d -seed %d), and fails if one of the targets in tests/sim is missed. ` +
 	"`make stories`" + ` plays a few trials of each.
 [design/verdict.md](design/verdict.md) explains the rules.
 
@@ -84,7 +84,7 @@ const caveats = `
 `
 
 const faultsHeader = "| fault | known | alerts | alerted after | tickets | first ticket after | " +
-	"names the right cause | closed | target |\n|---|---|---|---|---|---|---|---|---|\n"
+	"names the right cause | closed |\n|---|---|---|---|---|---|---|---|\n"
 
 // printRows prints a table with those of the targets that are chosen.
 func printRows(targets []sim.Target, n int) {
@@ -104,8 +104,8 @@ func printWakings() {
 These are the cases of [promise 4](promises.md). Where faults follow each other, the figures count from the start of the last. Each row has %d trials.
 The minutes of downtime are [further down](#downtime).
 
-| inbound mail | woken after | wakings | trials with an alert that was resolved before the trouble was over | target |
-|---|---|---|---|---|
+| inbound mail | woken after | wakings | trials with an alert that was resolved before the trouble was over |
+|---|---|---|---|
 `, n)
 
 	for _, t := range sim.WakingTargets() {
@@ -124,8 +124,7 @@ The minutes of downtime are [further down](#downtime).
 		if t.Alerts[0] == 0 {
 			woken = ""
 		}
-		fmt.Printf("| %s | %s | %.2f | %d | %s |\n",
-			t.Name, woken, all.Mean(sim.Alerts), len(early), describeTarget(t))
+		fmt.Printf("| %s | %s | %.2f | %d |\n", t.Name, woken, all.Mean(sim.Alerts), len(early))
 		checkTarget(t, all)
 	}
 }
@@ -171,9 +170,9 @@ func printRow(t sim.Target, n int) {
 		right = fmt.Sprintf("%.0f of %d", all.Mean(sim.NamedRight)*float64(n), n)
 	}
 
-	fmt.Printf("| %s | %s | %.2f | %s | %.2f | %s | %s | %s | %s |\n", t.Name, times(sim.Opened, t.Lasts, hasOpened),
+	fmt.Printf("| %s | %s | %.2f | %s | %.2f | %s | %s | %s |\n", t.Name, times(sim.Opened, t.Lasts, hasOpened),
 		alerts, times(sim.Alerted, t.Lasts, alerts > 0.5), tickets, times(sim.Ticketed, t.Lasts, tickets > 0.5), right,
-		times(sim.Closed, t.Watch, t.Watch > 0 && alerts+tickets > 0.5), describeTarget(t))
+		times(sim.Closed, t.Watch, t.Watch > 0 && alerts+tickets > 0.5))
 	checkTarget(t, all)
 }
 
@@ -181,22 +180,6 @@ func checkTarget(t sim.Target, all sim.Trials) {
 	for _, miss := range t.Check(all, 1) {
 		missed = append(missed, t.Name+": "+miss)
 	}
-}
-
-func describeTarget(t sim.Target) string {
-	var parts []string
-	for _, limit := range []struct {
-		what string
-		time.Duration
-	}{{"alerted", t.Alert}, {"95 % by", t.Alert95}, {"a ticket", t.Ticket}, {"closed", t.Close}} {
-		if limit.Duration > 0 {
-			parts = append(parts, limit.what+" "+clock(limit.Duration))
-		}
-	}
-	if parts == nil && t.Alerts[0] > 0 {
-		return fmt.Sprintf("%v to %v alerts", t.Alerts[0], t.Alerts[1])
-	}
-	return strings.Join(parts, ", ")
 }
 
 func clock(d time.Duration) string {

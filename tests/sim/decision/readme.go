@@ -2,6 +2,7 @@ package main
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 
 	"mailquorum/tests/sim"
@@ -10,7 +11,8 @@ import (
 const readmeIntroduction = `
 ## The README's two mailboxes
 
-One mailbox at another provider replaces the relay and the regions' port 25. Each row has %d trials.
+One mailbox at another provider replaces the relay and the regions' port 25. Unless a row names a provider, the receivers are not well known, so a single host
+[stays within an hourly limit](design/pace.md#a-receivers-hourly-limit). Each row has %d trials.
 
 `
 
@@ -33,7 +35,7 @@ func printReadmeMonitors() {
 	n := max(1, *trials/2)
 	fmt.Printf(readmeIntroduction, n)
 	fmt.Print(faultsHeader)
-	for _, m := range sim.ReadmeMonitors {
+	for _, m := range append(slices.Clone(sim.ReadmeMonitors), sim.OneHostAtGoogle) {
 		for _, t := range m.Targets() {
 			printRow(t, n)
 		}
@@ -46,11 +48,9 @@ func printReadmeMonitors() {
 		want(y.Alerts == 0 || strings.HasSuffix(m.Name, "one host"), "healthy days with %s: %d alerts", m.Name, y.Alerts)
 	}
 
-	plays := max(1, *trials/40)
+	plays, oneHost := max(3, *trials/40), sim.ReadmeMonitors[0]
 	fmt.Printf(readmeIncidents, plays)
-	for _, m := range sim.ReadmeMonitors {
-		playIncidentsWith(m, plays).print(m.Name + ": ")
-	}
+	playIncidentsWith(oneHost, plays).print(oneHost.Name + ": ")
 }
 
 // playIncidentsWith counts what a monitor with a single test mailbox tells of the real incidents.
