@@ -30,8 +30,12 @@ func (f *File) Contacts() wording.Contacts {
 			f.addAccountContacts(c, r.From)
 			f.addAccountContacts(c, r.To)
 
-			if from := f.account(r.From); r.Variant.IsContent && !r.hasOwnAddress && from != nil && from.IsRelay() {
-				c.Routes[r.Base] = wording.RouteAccounts{From: r.From, To: r.To, ContentSender: contentSender(from.Address)}
+			if from := f.account(r.From); r.Variant.IsContent && !r.hasOwnAddress && from != nil {
+				ends := wording.RouteAccounts{From: r.From, To: r.To, HasPlusAddress: !from.IsRelay()}
+				if from.IsRelay() {
+					ends.ContentSender = contentSender(from.Address)
+				}
+				c.Routes[r.Base] = ends
 			}
 		}
 	}

@@ -219,6 +219,8 @@ type MonitorAccount struct {
 type RouteAccounts struct {
 	From, To      string
 	ContentSender string // the address from which the messages with a PDF are sent, if that is not the account's usual one
+
+	HasPlusAddress bool // those messages go to a plus address, which nobody has chosen
 }
 
 // AccountOf returns the name of the account that reads the route's mail, or else of the one that sends it.

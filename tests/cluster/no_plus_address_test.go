@@ -32,3 +32,14 @@ func TestContentToAnUnknownAddress(t *testing.T) {
 		b.awaitContentTicket()
 	})
 }
+
+// A server may also drop that mail without a word. That looks just like a filter, so the ticket gives both remedies.
+func TestContentToAnAddressThatIsDropped(t *testing.T) {
+	playTwoMailboxes(t, func(b *bubble) {
+		b.Gateway.Set(mailsim.Drop, "canary+content@"+Domain)
+		b.within(3*time.Hour, "a ticket", func() bool { return len(b.newTickets()) > 0 })
+		if ticket := b.newTickets()[0]; !strings.Contains(ticket, "quarantine") || !strings.Contains(ticket, "recipient:") {
+			b.Errorf("want a ticket that names the filter and the plus address:\n%s", ticket)
+		}
+	})
+}
