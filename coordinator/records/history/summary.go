@@ -2,9 +2,7 @@ package history
 
 import (
 	"cmp"
-	"context"
 	"database/sql"
-	"fmt"
 	"slices"
 	"time"
 
@@ -13,7 +11,6 @@ import (
 	"mailquorum/coordinator/records/downtime"
 	"mailquorum/internal/cluster/wire"
 	"mailquorum/internal/sqlite"
-	"mailquorum/probes"
 )
 
 // ResolvedAfter is the age at which a canary's outcome is final. Agents track it for seven days.
@@ -240,61 +237,4 @@ func (h *History) ReadLanes(service string, from, to time.Time) (lanes []downtim
 		lanes = downtime.Join(lanes, own)
 	})
 	return lanes, damaged + skipped, err
-}
-
-// Period is the time [From, To).
-type Period struct{ From, To time.Time }
-
-// Prune deletes the canaries of summarized days that ended before canariesBefore. Of days that ended before
-// detailsBefore, it deletes the signed entries of canaries that were delivered in time. It spares a
-// service's canaries in the periods that keep returns. It stops early, without an error, when ctx ends.
-func (h *History) Prune(
-	ctx context.Context, canariesBefore, detailsBefore time.Time, keep func(service string) []Period,
-) error {
-	for _, step := range []struct {
-		level  int
-		before time.Time
-	}{{deleted, canariesBefore}, {stripped, detailsBefore}} {
-		const due = `SELECT service, start FROM summary WHERE pruned < $1 AND start <= $2 AND stale = 0`
-		days, err := h.listDays(due, step.level, step.before.UnixMilli()-day)
-		for _, d := range days {
-			if err == nil && ctx.Err() == nil {
-				err = h.Write(func(tx *sql.Tx) error { return pruneDay(tx, d, step.level, keep(d.service)) })
-			}
-		}
-		if err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-func pruneDay(tx *sql.Tx, d dayOf, level int, keep []Period) error {
-	const mark = `UPDATE summary SET pruned = $3 WHERE service = $1 AND start = $2 AND stale = 0`
-	result, err := tx.Exec(mark, d.service, d.start, level)
-	if err != nil {
-		return err
-	}
-	if n, err := result.RowsAffected(); n == 0 {
-		return err // canaries have come in meanwhile
-	}
-
-	expiring := fmt.Sprintf(` FROM canary WHERE service = $1 AND sent >= %d AND sent < %d`, d.start, d.start+day)
-	for _, p := range keep {
-		from := p.From.UnixMilli()
-		to := p.To.UnixMilli()
-		if from < d.start+day && to > d.start {
-			expiring += fmt.Sprintf(` AND (sent < %d OR sent >= %d)`, from, to)
-		}
-	}
-	if level == stripped {
-		expiring += ` AND outcome = '` + probes.Delivered.String() + `'`
-	}
-
-	_, err = tx.Exec(`DELETE FROM entry WHERE id IN (SELECT id`+expiring+`)`, d.service)
-	if err != nil || level == stripped {
-		return err
-	}
-	_, err = tx.Exec(`DELETE`+expiring, d.service)
-	return err
 }
