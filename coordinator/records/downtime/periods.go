@@ -103,3 +103,8 @@ func (all periods) contains(t int64) bool {
 	i := sort.Search(len(all), func(i int) bool { return all[i].to > t })
 	return i < len(all) && all[i].from <= t
 }
+
+func (all periods) overlaps(p period) bool {
+	i := sort.Search(len(all), func(i int) bool { return all[i].to > p.from })
+	return i < len(all) && all[i].from < p.to
+}

@@ -101,6 +101,8 @@ func (s *Store) openFile() (*sqlite.Database, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.db = db
+	s.evicted = nil
+	s.evictions++
 	s.merge(disk)
 	if err := db.CorruptionError(); err != nil {
 		s.log.Error("the store was damaged and has been replaced", "err", err)

@@ -2,22 +2,16 @@ package store
 
 import (
 	"cmp"
-	"errors"
 	"fmt"
 	"maps"
-	"math"
 	"reflect"
 	"slices"
 	"strings"
 	"time"
 
 	"mailquorum/internal/api"
-	"mailquorum/internal/sqlite"
 	"mailquorum/internal/wording"
 )
-
-// incidentsKept is how many incidents stay in memory. Older ones are read from disk.
-const incidentsKept = 1000
 
 // Incidents returns the open incidents and then up to the given number of closed ones, both
 // newest first. It answers from memory, which holds the newest 1000.
@@ -30,12 +24,18 @@ func (s *Store) IncidentsWith(closed int, isWanted func(api.Incident) bool) []ap
 	s.mu.Lock()
 	defer s.mu.Unlock()
 
-	out := []api.Incident{}
-	for _, in := range slices.SortedFunc(maps.Values(s.incidents.rows), compareIncidents) {
-		if !in.Closed.IsZero() {
+	var all []incidentKey
+	for _, in := range s.incidents.rows {
+		all = append(all, keyOf(&in))
+	}
+	slices.SortFunc(all, incidentKey.compare)
+
+	out := make([]api.Incident, 0, min(len(all), closed))
+	for _, key := range all {
+		if !key.closed.IsZero() {
 			closed--
 		}
-		if closed >= 0 || isWanted(in) {
+		if in := s.incidents.rows[key.id]; closed >= 0 || isWanted(in) {
 			out = append(out, cloneIncident(in))
 		}
 	}
@@ -54,82 +54,19 @@ func (s *Store) LastRecorded() (last time.Time) {
 	return last
 }
 
-// IncidentsBetween returns all incidents that overlap a period, in the order of Incidents.
-// It may read the disk.
-func (s *Store) IncidentsBetween(from, to time.Time) ([]api.Incident, error) {
-	all := s.Incidents(math.MaxInt)
-	old, err := s.readEvicted(`closed >= max(1, ?)`, from.Unix())
-	if err != nil {
-		return nil, fmt.Errorf("reading old incidents: %w", err)
-	}
-
-	for _, in := range all {
-		delete(old, in.ID)
-	}
-	all = slices.DeleteFunc(slices.AppendSeq(all, maps.Values(old)), func(in api.Incident) bool {
-		closedEarlier := !in.Closed.IsZero() && in.Closed.Before(from)
-		return closedEarlier || in.Onset.After(to)
-	})
-	slices.SortFunc(all, compareIncidents)
-	return all, nil
+// incidentKey is what sorts an incident, which is too large to be moved about for that.
+type incidentKey struct {
+	id             string
+	opened, closed time.Time
 }
 
-// Incident returns the incident with that ID. It may read the disk.
-func (s *Store) Incident(id string) (api.Incident, bool) {
-	s.mu.Lock()
-	in, ok := s.incidents.rows[id]
-	in = cloneIncident(in)
-	s.mu.Unlock()
-	if ok {
-		return in, true
-	}
+func keyOf(in *api.Incident) incidentKey { return incidentKey{in.ID, in.Opened, in.Closed} }
 
-	old, _ := s.readEvicted(`id = json_quote(?)`, id) // unreadable counts as not found
-	in, ok = old[id]
-	return in, ok
-}
-
-// readEvicted reads the incidents that match an SQL condition, unless memory has them all.
-func (s *Store) readEvicted(where string, args ...any) (map[string]api.Incident, error) {
-	s.mu.Lock()
-	db := s.db
-	complete := len(s.incidents.rows) < incidentsKept || s.path == ""
-	s.mu.Unlock()
-
-	if complete {
-		return nil, nil
+func (a incidentKey) compare(b incidentKey) int {
+	if a.closed.IsZero() != b.closed.IsZero() {
+		return a.closed.Compare(b.closed) // open first
 	}
-	if db == nil {
-		return nil, sqlite.ErrUnwritable
-	}
-
-	disk, err := readTables(db.DB(), `kind = 'incident' AND `+where, args...)
-	if errors.Is(err, sqlite.ErrCorrupt) {
-		s.log.Error("skipping damaged old incidents", "err", err)
-		err = nil
-	}
-	return disk.incidents.rows, err
-}
-
-// evictIncidents drops the oldest closed incidents from memory once they are on disk.
-func (s *Store) evictIncidents() {
-	if len(s.incidents.rows) <= incidentsKept {
-		return
-	}
-
-	byClose := func(a, b api.Incident) int { return a.Closed.Compare(b.Closed) }
-	for _, in := range slices.SortedFunc(maps.Values(s.incidents.rows), byClose) {
-		if len(s.incidents.rows) > incidentsKept && !in.Closed.IsZero() && !s.incidents.dirty[in.ID] {
-			delete(s.incidents.rows, in.ID)
-		}
-	}
-}
-
-func compareIncidents(a, b api.Incident) int {
-	if a.Closed.IsZero() != b.Closed.IsZero() {
-		return a.Closed.Compare(b.Closed) // open first
-	}
-	return cmp.Or(b.Opened.Compare(a.Opened), cmp.Compare(a.ID, b.ID))
+	return cmp.Or(b.opened.Compare(a.opened), cmp.Compare(a.id, b.id))
 }
 
 func cloneIncident(in api.Incident) api.Incident {

@@ -78,6 +78,9 @@ type Store struct {
 	writeErr error            // result of the last write
 	damage   []string
 
+	evicted   *evicted // nil unless some were read lately
+	evictions int      // how often evicted has become outdated
+
 	sortedRemarks []Remark      // for ListRemarks, which each alert and each page calls
 	receiptIndex  *receiptIndex // see indexReceipts
 

@@ -154,22 +154,34 @@ func (t *tables) byKind() map[string]anyTable {
 // readTables reads the rows that match an SQL condition. If some are damaged, it returns
 // the others and sqlite.ErrCorrupt.
 func readTables(db *sql.DB, where string, args ...any) (t tables, err error) {
+	kinds := t.byKind()
+	err = readEntries(db, where, args, func(e entry) error {
+		if kinds[e.kind] == nil {
+			return errors.New("unknown kind")
+		}
+		return kinds[e.kind].decode(e)
+	})
+	return t, err
+}
+
+// readEntries passes the intact rows that match an SQL condition to decode. It returns sqlite.ErrCorrupt if some are not
+// intact, or decode fails.
+func readEntries(db *sql.DB, where string, args []any, decode func(entry) error) error {
 	rows, err := db.Query(`SELECT kind, id, closed, body, crc FROM entry WHERE `+where, args...)
 	if err != nil {
-		return t, sqlite.Classify(err)
+		return sqlite.Classify(err)
 	}
 	defer rows.Close()
 
-	kinds := t.byKind()
 	var damage error
 	for rows.Next() {
 		var e entry
 		var crc int64
 		err := rows.Scan(&e.kind, &e.id, &e.closed, &e.body, &crc)
 		isDamaged := err != nil || crc != e.checksum()
-		if isDamaged || kinds[e.kind] == nil || kinds[e.kind].decode(e) != nil {
+		if isDamaged || decode(e) != nil {
 			damage = fmt.Errorf("%w: %s %q", sqlite.ErrCorrupt, e.kind, e.id)
 		}
 	}
-	return t, errors.Join(damage, sqlite.Classify(rows.Err()))
+	return errors.Join(damage, sqlite.Classify(rows.Err()))
 }

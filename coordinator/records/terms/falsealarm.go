@@ -10,7 +10,12 @@ import (
 // listFalseAlarms returns the false alarms that have made minutes of an account unknown, oldest first. That includes
 // those of other domains, whose downtime it would have inherited.
 func (m Month) listFalseAlarms(a api.SLA) (alarms []api.OverruledIncident) {
-	for _, in := range m.Incidents {
+	for i := range m.Incidents {
+		in := &m.Incidents[i]
+		if in.FalseAlarm == nil {
+			continue
+		}
+
 		var unknown time.Duration
 		for _, r := range a.Runs {
 			if r.Incident == in.ID && in.IsFalseAlarm() {
