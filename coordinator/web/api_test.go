@@ -225,3 +225,13 @@ func TestWrongTokensAreSlowedDownAndLogged(t *testing.T) {
 		}
 	})
 }
+
+func TestABugReportsPeriodIsReadAsTyped(t *testing.T) {
+	source, opt := whole()
+	opt.BugReport = func(d time.Duration) ([]byte, error) { return []byte(d.String()), nil }
+	h := Handler(source, opt)
+	for since, want := range map[string]string{"1d": "24h0m0s", "90+min": "1h30m0s", "2": "has no unit", "0s": "such as 2h"} {
+		_, body, _ := get(t, h, "/api/v1/bug-report?since="+since)
+		wantTexts(t, "since="+since, body, []string{want})
+	}
+}
