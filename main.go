@@ -7,6 +7,10 @@ import (
 	"os"
 
 	"mailquorum/cmd"
+	"mailquorum/daemon"
 )
 
-func main() { os.Exit(cmd.Main(os.Args[1:])) }
+func main() {
+	daemon.LimitMemory()
+	os.Exit(cmd.Main(os.Args[1:]))
+}

@@ -6,6 +6,7 @@
 //	node.go         builds the node from that, with agent.go, coordinator.go, destinations.go, feeds.go and http.go
 //	startup.go      tells the log and systemd what the node waits for
 //	log.go          keeps a log that nobody reads from stopping the node
+//	memory.go       keeps a large monitor from taking twice the memory that it uses
 //	backup          saves and restores the host's directories
 package daemon
 
