@@ -2,8 +2,7 @@ package coordinator
 
 import (
 	"cmp"
-	"crypto/sha256"
-	"fmt"
+	"context"
 	"net/url"
 	"slices"
 	"strings"
@@ -20,7 +19,7 @@ import (
 
 // This file words the notifications for a destination that may hear of only some domains. The pipeline hands it an event
 // without any text. All facts come from an incident.Part, from view.ForNotification, or from a remark that narrowRemark
-// has cut down, so no text needs a filter.
+// has cut down. customers.go has what a customer is spared beyond that.
 
 // describe implements notify.Config.Describe.
 func (nf *notifier) describe(a *notify.Audience, destination string, e notify.Event) notify.Event {
@@ -29,7 +28,8 @@ func (nf *notifier) describe(a *notify.Audience, destination string, e notify.Ev
 		e.Details["services"] = e.Services
 	}
 
-	switch kind := e.Alert.Subject.Kind(); {
+	kind := e.Alert.Subject.Kind()
+	switch {
 	case e.Summary != "": // it is general
 	case kind == api.SubjectSilence:
 		e = nf.describeSilence(a, e)
@@ -51,7 +51,14 @@ func (nf *notifier) describe(a *notify.Audience, destination string, e notify.Ev
 		e.SetText(wording.PlainTrouble(mail, api.Level(e.Class)))
 	}
 	e.Links = slices.Concat(nf.linkPages(a, e.Own), e.Links)
-	return e
+
+	// Whoever gets the tickets about the monitor itself stands in for its staff.
+	isForStaff := health.IsKind(kind) && kind != health.Backlog && kind != health.Declared && kind != health.Alias
+	names, areCustomers := nf.listCustomers()
+	if isForStaff || !areCustomers {
+		return e
+	}
+	return nf.findNamesakes(names, a, e.Alert.Subject.Provider()).hideIn(forCustomer(e))
 }
 
 func (nf *notifier) flowsOf(services []string) (flows wording.MailFlows) {
@@ -65,7 +72,7 @@ func (nf *notifier) flowsOf(services []string) (flows wording.MailFlows) {
 const maxLinkedDomains = 3
 
 // linkPages returns links to the pages of the domains of some services, or else to those of the audience. It prefers the
-// public pages, which need no login and lead to no other domain.
+// public pages, which need no login and lead to no other domain. A customer gets no others.
 func (nf *notifier) linkPages(a *notify.Audience, services []string) (links []notify.Link) {
 	if len(services) == 0 {
 		services = a.Services()
@@ -86,7 +93,7 @@ func (nf *notifier) linkPages(a *notify.Audience, services []string) (links []no
 		switch {
 		case nf.PublicURL != "":
 			link.Href = strings.TrimSuffix(nf.PublicURL, "/") + "/domains/" + url.PathEscape(domain) + "/"
-		case nf.URL != "":
+		case nf.URL != "" && !nf.areCustomers():
 			link.Href = nf.URL + "/?" + url.Values{"domain": {domain}}.Encode()
 		default:
 			return nil
@@ -96,10 +103,10 @@ func (nf *notifier) linkPages(a *notify.Audience, services []string) (links []no
 	return links
 }
 
-// addTools adds the links to the runbook, the dashboard and a trace. If there are public pages, the readers are taken
-// for customers, who have no login for any of those.
+// addTools adds the links to the runbook, the dashboard and a trace. A customer has no login for any of those, and
+// neither may those for whom there are public pages.
 func (nf *notifier) addTools(e notify.Event, onset time.Time) notify.Event {
-	if nf.PublicURL != "" || len(e.Own) == 0 {
+	if nf.PublicURL != "" || nf.areCustomers() || len(e.Own) == 0 {
 		return e
 	}
 
@@ -113,7 +120,8 @@ func (nf *notifier) addTools(e notify.Event, onset time.Time) notify.Event {
 }
 
 // narrowContacts returns the contacts with only the accounts on the routes of an audience. One whose address is in
-// another monitored domain keeps nothing but its provider.
+// another monitored domain keeps nothing but its provider. A customer gets none of the operator's support contacts, and
+// only the servers in its own domains are called its own.
 func (nf *notifier) narrowContacts(a *notify.Audience) wording.Contacts {
 	isOfOther := map[string]bool{} // by domain
 	for i := range nf.Node.Roster.Services {
@@ -124,6 +132,17 @@ func (nf *notifier) narrowContacts(a *notify.Audience) wording.Contacts {
 
 	own := nf.Contacts
 	own.Accounts = map[string]wording.MonitorAccount{}
+	if nf.areCustomers() {
+		own.Support, own.OwnServers = nil, map[string]string{}
+		for _, f := range nf.flowsOf(a.Services()) {
+			for provider, host := range nf.Contacts.OwnServers {
+				if strings.HasSuffix("."+strings.ToLower(host), "."+f.Domain) {
+					own.OwnServers[provider] = host
+				}
+			}
+		}
+	}
+
 	add := func(key string) {
 		account, exists := nf.Contacts.Accounts[key]
 		if _, domain, _ := strings.Cut(account.Address, "@"); isOfOther[strings.ToLower(domain)] {
@@ -178,6 +197,31 @@ func (nf *notifier) narrowIncident(a *notify.Audience, in api.Incident, failing 
 	return own, ok
 }
 
+// withReportsFigures gives an audience's part of an incident the figures of its report, if other domains share the
+// incident. It returns false if they cannot be counted now.
+func (nf *notifier) withReportsFigures(e notify.Event, in, own api.Incident) (_ api.Incident, ok bool) {
+	if counted := in.CountedServices(); own.Mail.Sent == 0 || len(e.Audience.Select(counted)) == len(counted) {
+		return own, true
+	}
+	if !e.MayWait {
+		return own, false
+	}
+
+	var domains []string
+	for _, service := range own.Services {
+		domain, _ := own.DomainOfService(service)
+		domains = append(domains, domain)
+	}
+
+	ctx, cancel := context.WithTimeout(context.Background(), nf.Node.Timing.Rank)
+	defer cancel()
+	report, err := nf.countPart(ctx, in, domains)
+	if err != nil {
+		return own, false
+	}
+	return view.WithFiguresOf(report, own), true
+}
+
 // describeIncident words any notification about an incident.
 func (nf *notifier) describeIncident(a *notify.Audience, destination string, e notify.Event) notify.Event {
 	in, exists := nf.findIncident(e.Incident)
@@ -196,6 +240,10 @@ func (nf *notifier) describeIncident(a *notify.Audience, destination string, e n
 	}
 	if !isConcerned {
 		own = api.Incident{ID: in.ID, Subject: in.Subject, Services: e.Own}
+	}
+	own, isCounted := nf.withReportsFigures(e, in, own)
+	if !isCounted {
+		own.Mail = api.Mail{}
 	}
 
 	now := time.Now().In(nf.Zone)
@@ -231,7 +279,12 @@ func (nf *notifier) describeOpen(a *notify.Audience, e notify.Event, in api.Inci
 // describeToRoom turns the event of an open alert into its reminder or its acknowledgement. own is the room's part of in.
 func (nf *notifier) describeToRoom(now time.Time, room string, e notify.Event, in, own api.Incident) notify.Event {
 	e.Votes.Ballots, e.Votes.Sum = nil, ""
-	switch pagers := nf.listRinging(in, room); {
+	pagers := nf.listRinging(in, room)
+	if nf.areCustomers() {
+		pagers = slices.DeleteFunc(pagers, func(pager string) bool { return !nf.pipeline.IsWithin(pager, e.Audience) })
+	}
+
+	switch {
 	case e.Occasion == notify.Acknowledgement:
 		e.SetText(wording.Acknowledgement(own, e.Acknowledgement, pagers))
 	case e.Summary != "":
@@ -350,6 +403,8 @@ func (nf *notifier) describeBacklog(a *notify.Audience, e notify.Event) notify.E
 	switch own, ok := nf.findBacklog(a, e.Alert); {
 	case !ok || own.Mail.Sent == 0:
 	case e.Action == store.Resolve:
+		in, _ := nf.Store.Incident(e.Alert.Subject.Provider())
+		own, _ = nf.withReportsFigures(e, in, own)
 		e.SetText(wording.BacklogTicketOver(own, time.Now().In(nf.Zone)))
 	default:
 		e.SetText(wording.BacklogTicket(own, time.Now().In(nf.Zone)))
@@ -364,7 +419,7 @@ func (nf *notifier) describeMonitorTicket(e notify.Event) notify.Event {
 	if kind == health.Declared { // only its key is general, since 0.9.2 has stored it
 		return e
 	}
-	e.Alert.Subject = api.NewSubject(kind, fmt.Sprintf("%.8x", sha256.Sum256([]byte(e.Alert.Subject))))
+	e.HidesSubject = true
 
 	switch isOver := e.Action == store.Resolve; {
 	case kind != health.Alias:

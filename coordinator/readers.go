@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"mailquorum/coordinator/view"
@@ -33,6 +34,7 @@ func (c *Coordinator) RenameCustomers(names map[string][]string) {
 type customerNames struct {
 	names    map[string][]string
 	oldTexts sync.Map // the results of withReaders
+	known    atomic.Pointer[knownCustomers]
 }
 
 // addressText fixes the readers of an update or an announcement, and refuses a text that would tell one of them of
@@ -63,6 +65,25 @@ func (c *Coordinator) addressText(r api.Remark) (api.Remark, error) {
 
 func (c *Coordinator) hasSeveralCustomers() bool {
 	return *cmp.Or(c.cfg.Customers.AreApart, new(len(c.listAllDomains()) > 1))
+}
+
+// knownCustomers is a result of listCustomers.
+type knownCustomers struct {
+	at       time.Time
+	names    view.Names
+	areApart bool
+}
+
+// listCustomers returns listNames and hasSeveralCustomers as they were within the last slot. Each of hundreds of
+// notifications asks for them.
+func (c *Coordinator) listCustomers() (_ view.Names, areApart bool) {
+	cache := &c.customers.Load().known
+	known := cache.Load()
+	if known == nil || time.Since(known.at).Abs() > c.node.Timing.Rank {
+		known = &knownCustomers{time.Now(), c.listNames(), c.hasSeveralCustomers()}
+		cache.Store(known)
+	}
+	return known.names, known.areApart
 }
 
 // listAllDomains returns the present and the former domains, without the single routes.

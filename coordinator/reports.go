@@ -15,17 +15,17 @@ func (c *Coordinator) Incidents() []api.Incident { return c.records.Incidents() 
 func (c *Coordinator) AllIncidents() ([]api.Incident, error) { return c.records.AllIncidents() }
 
 // Incident returns an incident of any age by its ID, or by one of its later epochs.
-// Its timeline has the silences and maintenance too.
+// Its timeline has the silences and maintenance too, and says who reads each update.
 func (c *Coordinator) Incident(id string) (api.Incident, bool) {
 	in, ok := c.records.Incident(id)
-	return c.cfg.withPauses(time.Now(), in), ok
+	return c.withReadersOfUpdates(c.cfg.withPauses(time.Now(), in)), ok
 }
 
 // Report is records.Records.Report. That of all domains has the timeline of Incident.
 func (c *Coordinator) Report(id, domain string) (api.Report, error) {
 	r, err := c.records.Report(id, domain)
 	if domain == "" {
-		r.Incident = c.cfg.withPauses(time.Now(), r.Incident)
+		r.Incident = c.withReadersOfUpdates(c.cfg.withPauses(time.Now(), r.Incident))
 	}
 	return r, err
 }

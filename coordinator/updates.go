@@ -1,11 +1,14 @@
 package coordinator
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
+	"strings"
 
 	"mailquorum/coordinator/records/store"
 	"mailquorum/internal/api"
+	"mailquorum/internal/wording"
 )
 
 // Updates returns the public updates that are not withdrawn, oldest first.
@@ -44,6 +47,42 @@ func correctUpdates(all []store.Remark) (updates []api.Remark) {
 		}
 	}
 	return updates
+}
+
+// withReadersOfUpdates has an incident's timeline say whose users read each update and its corrections, if the monitor has
+// several domains.
+func (c *Coordinator) withReadersOfUpdates(in api.Incident) api.Incident {
+	isUpdate := func(e api.Event) bool { return e.What == api.Update }
+	if !slices.ContainsFunc(in.Timeline, isUpdate) || len(c.listAllDomains()) < 2 {
+		return in
+	}
+
+	all := slices.DeleteFunc(slices.Clone(c.cfg.Store.ListRemarks()), func(r store.Remark) bool { return r.Incident != in.ID })
+	readers := map[string]string{} // by the ID of an update
+	for _, u := range correctUpdates(all) {
+		readers[u.ID] = c.nameReaders(c.withReaders(u))
+	}
+
+	in.Timeline = slices.Clone(in.Timeline)
+	for i, e := range in.Timeline {
+		isSource := func(r store.Remark) bool {
+			return r.Kind == api.Update && r.At.Equal(e.At) && e.Text == strings.TrimSuffix("by "+r.Author+": "+r.Text, ": ")
+		}
+		if j := slices.IndexFunc(all, isSource); isUpdate(e) && j >= 0 {
+			if named := readers[wholeID(cmp.Or(all[j].Of, all[j].ID))]; named != "" {
+				in.Timeline[i].Text = wording.UpdateEvent(e, named)
+			}
+		}
+	}
+	return in
+}
+
+func (c *Coordinator) nameReaders(r api.Remark) string {
+	var st api.Status
+	for _, s := range c.node.Roster.Services {
+		st.Services = append(st.Services, api.Service{Name: s.Name, Path: s.Path})
+	}
+	return wording.NameReaders(st.Domains(), r)
 }
 
 // chooseUpdateServices returns the services for whose users an update is: those that it names, or else those that its

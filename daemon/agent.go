@@ -68,6 +68,8 @@ func (p *process) addAgent(ctx context.Context, a *assembly) error {
 		ControlTLS: &tls.Config{RootCAs: p.Network.RootCAs},
 		Dial:       p.Network.Dial,
 		Pause:      p.Hooks.Pause,
+
+		MailedCustomers: n.File.CountMailedCustomers(),
 	})
 	if err != nil {
 		return err

@@ -30,8 +30,9 @@ import (
 func (w Network) Destinations(n *config.Node, coordinators int, submit mail.SubmitFunc) ([]notify.Destination, error) {
 	var all []notify.Destination
 	ownNames := chat.FindNames(ownText(n.File))
+	byMail := mail.Config{Submit: submit, Limit: n.ListSenders().Limit}
 	for _, d := range n.Destinations {
-		to, err := w.newDestination(d, n, coordinators, submit, ownNames)
+		to, err := w.newDestination(d, n, coordinators, byMail, ownNames)
 		if err != nil {
 			return nil, fmt.Errorf("destination %s: %w", d.Name, err)
 		}
@@ -41,7 +42,7 @@ func (w Network) Destinations(n *config.Node, coordinators int, submit mail.Subm
 }
 
 func (w Network) newDestination(
-	d config.NodeDestination, n *config.Node, coordinators int, submit mail.SubmitFunc, ownNames chat.Names,
+	d config.NodeDestination, n *config.Node, coordinators int, byMail mail.Config, ownNames chat.Names,
 ) (notify.Destination, error) {
 	to := w.PostConfig(d.Secret, d.Allow)
 	to.Token = d.Token
@@ -76,7 +77,8 @@ func (w Network) newDestination(
 		}
 		return hook, err
 	case config.Mail:
-		return mail.New(mail.Config{Name: d.Name, To: d.To, Submit: submit})
+		byMail.Name, byMail.To = d.Name, d.To
+		return mail.New(byMail)
 	case config.Command:
 		return command.New(command.Config{Name: d.Name, Program: d.Program})
 	}
@@ -92,7 +94,14 @@ func submitThrough(a *agent.Agent, f *config.File) mail.SubmitFunc {
 		return nil
 	}
 	return func(ctx context.Context, l mail.Letter) error {
-		m := agent.Mail{To: l.To, Compose: l.Compose, IsAlert: l.IsAlert, EndsAlert: l.EndsAlert, MayHaveArrived: l.MayHaveArrived}
+		m := agent.Mail{
+			To:             l.To,
+			Compose:        l.Compose,
+			Loss:           func(from string) int { return int(l.Loss(from)) },
+			IsAlert:        l.IsAlert,
+			IsEssential:    l.OpensAlert || l.EndsAlert,
+			MayHaveArrived: l.MayHaveArrived,
+		}
 		if l.Audience != nil {
 			m.Routes = f.ListMailRoutes(l.Audience.Has)
 		}

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"mailquorum/coordinator/notify"
+	"mailquorum/coordinator/notify/mail"
 	"mailquorum/coordinator/records/store"
 	"mailquorum/internal/config"
 	"mailquorum/internal/roster"
@@ -42,7 +43,7 @@ func (p *process) findFormerPagers(a *assembly) (former []notify.FormerPager) {
 
 		f := notify.FormerPager{Name: pager.NameInReceipts(), Was: pager.Name, Until: pager.Until}
 		if pager.Name = f.Name; pager.HasSecrets {
-			to, err := p.Network.newDestination(pager.NodeDestination, n, len(a.Node.Roster.Coordinators()), nil, nil)
+			to, err := p.Network.newDestination(pager.NodeDestination, n, len(a.Node.Roster.Coordinators()), mail.Config{}, nil)
 			if err == nil { // otherwise the status lists its alerts
 				f.Pager = to
 			}

@@ -15,6 +15,28 @@ import (
 // minMailBurst is how many such mails a region may send with one mailbox within burstWindow, at least.
 const minMailBurst = 2
 
+// A reserve keeps room for each customer's alert and resolve, which no canary can take. That is at most this part of it.
+const maxKept = 1.0 / 3
+
+// Mail is a mail to people, which the account that sends on a route has to pay for.
+type Mail struct {
+	Route observer.Route
+	At    time.Time
+
+	IsAlert     bool // it should wake somebody
+	IsEssential bool // it opens or resolves an alert
+}
+
+// KeepForAlerts sets a part of some reserves aside for essential mail. It takes the number of customers by the reserve's
+// name. All regions share that work, so the part is enough for two alerts a day, or for one while a host is down.
+func (p *Pacer) KeepForAlerts(customers map[string]int) {
+	for name, r := range p.reserves {
+		each := (customers[name] + len(p.roster.Regions) - 1) / len(p.roster.Regions)
+		r.kept = min(2*each, int(maxKept*float64(r.size)))
+		r.size -= r.kept
+	}
+}
+
 // findSendingReserve returns the reserve of the account that sends on a route, or nil.
 func (p *Pacer) findSendingReserve(route observer.Route) *reserve {
 	for _, given := range p.roster.Services[route.Service].Routes[route.Route].Reserves {
@@ -25,45 +47,60 @@ func (p *Pacer) findSendingReserve(route observer.Route) *reserve {
 	return nil
 }
 
-// PayForMail charges a mail to people to the account that sends on a route, and reports whether its reserve allows that.
-// The mail leaves as much as optional canaries do. An urgent one may take more from its readers' own mailbox, which
+// PayForMail charges a mail to its account, and reports whether the reserve allows that. Beyond what is kept for it, the
+// mail leaves as much as optional canaries do. An alert or its resolve may take more from its readers' own mailbox, which
 // tests no other domain.
-func (p *Pacer) PayForMail(now time.Time, route observer.Route, isUrgent bool) bool {
-	r := p.findSendingReserve(route)
+func (p *Pacer) PayForMail(m Mail) bool {
+	r := p.findSendingReserve(m.Route)
 	if r == nil {
 		return true
 	}
 
-	s := &p.roster.Services[route.Service]
+	s := &p.roster.Services[m.Route.Service]
 	spared := optionalSpare
-	if isUrgent && (s.Path == nil || s.Path.Direction != roster.Inbound) {
+	if (m.IsAlert || m.IsEssential) && (s.Path == nil || s.Path.Direction != roster.Inbound) {
 		spared = spares[verdict.Recovering]
 	}
 
-	r.mail = slices.DeleteFunc(r.mail, func(at time.Time) bool { return now.Sub(at) > roster.Day })
+	r.mail = slices.DeleteFunc(r.mail, func(old Mail) bool { return m.At.Sub(old.At) > roster.Day })
 	burst := max(minMailBurst, r.burst/4)
-	isBusy := len(r.mail) >= burst && now.Sub(r.mail[len(r.mail)-burst]) < p.timing.Scale(burstWindow)
-	if isRelay := s.Routes[route.Route].MaySuppress; isBusy && !isRelay || !r.allows(now, spared, -1) {
+	isBusy := len(r.mail) >= burst && m.At.Sub(r.mail[len(r.mail)-burst].At) < p.timing.Scale(burstWindow)
+	_, essential := r.countMail(m.At)
+	hasRoom := m.IsEssential && essential < r.kept || r.allows(m.At, spared, -1)
+	if isRelay := s.Routes[m.Route.Route].MaySuppress; isBusy && !isRelay || !hasRoom {
 		return false
 	}
 
-	r.mail = append(r.mail, now)
+	r.mail = append(r.mail, m)
 	return true
 }
 
-// RefundMail takes back what PayForMail has charged at a time, for a mail that has not left.
-func (p *Pacer) RefundMail(route observer.Route, paid time.Time) {
-	if r := p.findSendingReserve(route); r != nil {
-		if i := slices.IndexFunc(r.mail, paid.Equal); i >= 0 {
+// RefundMail takes back what PayForMail has charged, for a mail that has not left.
+func (p *Pacer) RefundMail(m Mail) {
+	if r := p.findSendingReserve(m.Route); r != nil {
+		if i := slices.Index(r.mail, m); i >= 0 {
 			r.mail = slices.Delete(r.mail, i, i+1)
 		}
 	}
 }
 
 // ReplayMail is Replay for a mail to people.
-func (p *Pacer) ReplayMail(route observer.Route, sent time.Time) {
-	if r := p.findSendingReserve(route); r != nil {
-		i, _ := slices.BinarySearchFunc(r.mail, sent, time.Time.Compare)
-		r.mail = slices.Insert(r.mail, i, sent)
+func (p *Pacer) ReplayMail(m Mail) {
+	if r := p.findSendingReserve(m.Route); r != nil {
+		i, _ := slices.BinarySearchFunc(r.mail, m, func(a, b Mail) int { return a.At.Compare(b.At) })
+		r.mail = slices.Insert(r.mail, i, m)
 	}
+}
+
+// countMail returns for how many mails to people the reserve has paid in the last day, and how many of them were essential.
+func (r *reserve) countMail(now time.Time) (all, essential int) {
+	for _, m := range r.mail {
+		if now.Sub(m.At) <= roster.Day {
+			all++
+			if m.IsEssential {
+				essential++
+			}
+		}
+	}
+	return all, essential
 }

@@ -41,10 +41,11 @@ const (
 
 // reserve counts follow-up canaries as a provider counts mail: over the last 24 hours.
 type reserve struct {
-	size  int
+	size  int // without kept
+	kept  int // for essential mail to people
 	burst int // the most that it pays for within burstWindow
 	spent []spending
-	mail  []time.Time // when it has paid for a mail to people, oldest first
+	mail  []Mail // to people, oldest first
 }
 
 type spending struct {
@@ -65,11 +66,8 @@ func (r *reserve) allows(now time.Time, spared float64, asker int) bool {
 			}
 		}
 	}
-	for _, at := range r.mail {
-		if now.Sub(at) <= roster.Day {
-			all++
-		}
-	}
+	mail, essential := r.countMail(now)
+	all += mail - min(essential, r.kept)
 
 	size := float64(r.size)
 	return size-float64(all+1) >= spared*size && float64(asked) < perAsker*size

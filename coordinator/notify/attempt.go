@@ -114,8 +114,8 @@ func (p *Pipeline) sendWithIntent(ctx context.Context, d *delivery, m message, i
 func (p *Pipeline) markAsCopy(m message) Event {
 	e := m.event
 	var by string
-	if in, _ := p.cfg.Store.Incident(e.Incident); !in.Acknowledged.IsZero() { // a silence has no incident
-		raised := firstAccepted(p.cfg.Store.ListReceipts(e.Alert), nil)
+	if in, _ := p.cfg.Store.Incident(m.stored.Incident); !in.Acknowledged.IsZero() { // a silence has no incident
+		raised := firstAccepted(p.cfg.Store.ListReceipts(m.stored.Alert), nil)
 		acknowledgement, _ := in.FindAcknowledgement(m.to.Name(), e.Alert.Sequence+1, raised)
 		if e.Audience != nil {
 			acknowledgement = wording.NarrowAcknowledgement(acknowledgement)
@@ -145,7 +145,7 @@ func (p *Pipeline) sendOnce(ctx context.Context, m message) *Error {
 	ctx, cancel := context.WithTimeoutCause(ctx, timeout, probes.NewTimeout("no answer", timeout))
 	defer cancel()
 
-	err := m.to.Send(ctx, withAcknowledgeHint(m))
+	err := m.to.Send(ctx, withAcknowledgeHint(p.complete(m)))
 	if failure, ok := errors.AsType[*Error](err); ok || err == nil {
 		return failure
 	}

@@ -2,6 +2,7 @@ package notify
 
 import (
 	"cmp"
+	"crypto/sha256"
 	"fmt"
 	"hash/crc32"
 	"slices"
@@ -91,6 +92,12 @@ func WidestAudiences(routes []Route) map[string]*Audience {
 	return widest
 }
 
+// IsWithin reports whether a destination hears of nothing but an audience's services.
+func (p *Pipeline) IsWithin(destination string, a *Audience) bool {
+	wide := p.reaches[destination].wide
+	return wide != nil && len(a.Select(wide.services)) == len(wide.services)
+}
+
 // maxFellows keeps an acknowledgement small enough for the other hosts.
 const maxFellows = 100
 
@@ -141,15 +148,16 @@ func (p *Pipeline) findAudience(to Destination, e Event) *Audience {
 
 // message is an event as one destination may read it. Only address makes one, and sendOnce takes nothing else.
 type message struct {
-	to    Destination
-	event Event
-	news  uint32 // see store.Receipt
+	to     Destination
+	event  Event
+	stored Event  // from which that was made
+	news   uint32 // see store.Receipt
 }
 
 // address returns the message that tells a destination of an event as things stand now.
 func (p *Pipeline) address(to Destination, e Event) message {
 	receipts := p.cfg.Store.ListReceiptsAt(e.Alert, to.Name())
-	audience := p.findAudience(to, e)
+	stored, audience := e, p.findAudience(to, e)
 	switch {
 	case audience != nil:
 		e = p.narrow(to, audience, e, receipts)
@@ -161,7 +169,8 @@ func (p *Pipeline) address(to Destination, e Event) message {
 		e = limitSeverity(p.reaches[to.Name()].routes, to, p.addEarlier(e))
 	}
 
-	m := message{to: to, news: sumUpNews(e)}
+	m := message{to: to, stored: stored, news: sumUpNews(e)}
+	e.reword = func(carrier *Audience) Event { return p.narrow(to, carrier, stored, receipts) }
 	age := time.Since(e.At)
 	if e.Action == store.Trigger && e.Class != KeepAlive && age >= standInSlots*p.timing.Rank {
 		e.Body = append(slices.Clip(e.Body), wording.SentLate(age))
@@ -171,6 +180,17 @@ func (p *Pipeline) address(to Destination, e Event) message {
 			fmt.Sprintf("%.*s", maxFirstSummary, e.Summary))
 	}
 	m.event = e
+	return m
+}
+
+// complete returns a message with the figures that take time to count, if it is an audience's and can wait for them.
+func (p *Pipeline) complete(m message) message {
+	e := m.event
+	if e.Audience != nil && (e.Action == store.Resolve && e.Occasion == "" || e.Occasion == Reminder) {
+		m.stored.MayWait = true
+		counted := p.address(m.to, m.stored).event
+		m.event.Title, m.event.Summary, m.event.Body, m.event.Details = counted.Title, counted.Summary, counted.Body, counted.Details
+	}
 	return m
 }
 
@@ -217,13 +237,35 @@ func (p *Pipeline) narrow(to Destination, a *Audience, e Event, receipts []store
 		own.SetText(wording.Unspecified(own.Action == store.Resolve))
 	}
 
-	if isOld {
-		own.Alert = e.Alert
+	// The same goes for its subject, even if the name in that has become another customer's, or no longer is.
+	if slices.ContainsFunc(receipts, mayHaveTriggered) {
+		own.HidesSubject = !isOld && slices.ContainsFunc(receipts, func(r store.Receipt) bool { return r.HidesSubject })
 	}
-	for i := range own.Earlier {
-		own.Earlier[i].Alert = own.Alert
+	if own.HidesSubject {
+		own = own.withHiddenSubject()
+		for i, v := range own.Earlier {
+			own.Earlier[i] = v.withHiddenSubject()
+		}
 	}
 	return own
+}
+
+// withHiddenSubject returns the event with a digest in place of the name in its key, its labels and its incident's ID.
+func (e Event) withHiddenSubject() Event {
+	name, hidden := e.Alert.Subject.Provider(), hideSubject(e.Alert)
+	if e.Source == name {
+		e.Source = hidden.Subject.Provider()
+	}
+	if e.Incident != "" {
+		e.Incident = api.IncidentID(hidden.Subject, e.Alert.Epoch)
+	}
+	e.Alert = hidden
+	return e
+}
+
+func hideSubject(alert api.AlertID) api.AlertID {
+	alert.Subject = api.NewSubject(alert.Subject.Kind(), fmt.Sprintf("%.8x", sha256.Sum256([]byte(alert.Subject))))
+	return alert
 }
 
 // selectIdentity returns all of an event that an audience may have. A field that is added to Event stays out.
@@ -239,6 +281,7 @@ func (e Event) selectIdentity(a *Audience, keepsClass bool) Event {
 		Component: e.Component,
 		At:        e.At,
 		Occasion:  e.Occasion,
+		MayWait:   e.MayWait,
 		Services:  a.Select(slices.Concat(e.Services, e.Degraded)),
 
 		Acknowledgement: wording.NarrowAcknowledgement(e.Acknowledgement),

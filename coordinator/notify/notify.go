@@ -34,7 +34,7 @@
 // # Audiences
 //
 // A route with an [Audience] hears only of some domains. Its events are built anew (audience.go), and its alert ends
-// when those domains work (standing.go).
+// when those domains work (standing.go). A mail is cut down to what the owner of its sender may read (carrier.go).
 package notify
 
 import (
@@ -172,6 +172,15 @@ type Event struct {
 	// FirstSummary is the summary with which the alert was opened at the destination, by whichever coordinator.
 	// The pipeline fills it in.
 	FirstSummary string `json:"-"`
+
+	// MayWait tells Config.Describe that it may block for a slot. The pipeline sets it once it has announced its attempt
+	// at a resolve or a reminder.
+	MayWait bool `json:"-"`
+
+	// HidesSubject may be set by Config.Describe if the alert's subject bears a name that the audience must not learn.
+	HidesSubject bool `json:"-"`
+
+	reword func(*Audience) Event // for ForCarrier; nil unless the pipeline has addressed the event
 }
 
 // Occasion is why an event is sent that is not in the outbox.

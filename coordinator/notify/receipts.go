@@ -91,6 +91,7 @@ func decodeReceipt(e wire.Envelope, cluster string) (store.Receipt, error) {
 		Answer:       probes.Clean(m.Answer),
 		News:         m.News,
 		IsNarrowed:   m.IsNarrowed,
+		HidesSubject: m.HidesSubject,
 	}
 
 	switch {
@@ -133,6 +134,7 @@ func (p *Pipeline) publishReceipt(r store.Receipt) {
 		Answer:       r.Answer,
 		News:         r.News,
 		IsNarrowed:   r.IsNarrowed,
+		HidesSubject: r.HidesSubject,
 	}))
 
 	p.cfg.Gossip(r.Raw)
@@ -149,7 +151,7 @@ func TitleChecksum(summary string) uint32 { return crc32.ChecksumIEEE([]byte(sum
 func (p *Pipeline) FindIncident(isMeant func(api.AlertID) bool, title string) string {
 	var alert api.AlertID
 	jobs := p.cfg.Store.ListJobs(true)
-	if i := slices.IndexFunc(jobs, func(j store.Job) bool { return isMeant(j.Alert) }); i >= 0 {
+	if i := slices.IndexFunc(jobs, func(j store.Job) bool { return isMeant(j.Alert) || isMeant(hideSubject(j.Alert)) }); i >= 0 {
 		alert = jobs[i].Alert
 	} else if title != "" {
 		alert = p.ledger.findAlertByTitle(title)

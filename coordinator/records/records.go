@@ -47,11 +47,14 @@ type Records struct {
 	*Config
 	*replicator
 	*syncer
+
+	partMeter chan *Meter // holds the one of CountPart while that is not in use
 }
 
 // New returns records that answer from the store and the history as they are. Run keeps them up to date.
 func New(cfg Config) *Records {
-	rs := &Records{Config: &cfg}
+	rs := &Records{Config: &cfg, partMeter: make(chan *Meter, 1)}
+	rs.partMeter <- nil
 	rs.syncer = &syncer{Config: &cfg, compared: map[string]time.Time{}, terms: map[string]terms.Terms{}}
 	rs.unreadable = map[string]bool{}
 	rs.running = sync.OnceValue(func() terms.Terms { return new(terms.Pool).Add(rs.runningConfiguration()) })

@@ -64,7 +64,7 @@ func (rs *Records) incidentOfDomain(id, domain string) (part, whole api.Incident
 	}
 
 	counter := rs.counterFor(whole, rs.NewMeter(time.Now()))
-	part, err = view.ForReport(whole, domain, counter.Roster, counter, time.Now())
+	part, err = view.ForReport(whole, []string{domain}, counter.Roster, counter, time.Now())
 	return part, whole, err
 }
 

@@ -70,7 +70,7 @@ func TestNoFormatShowsAnotherDomainOrANote(t *testing.T) {
 		})
 	}
 
-	_, err := view.ForReport(*in, "third.example", &o.roster, Counter{}, at(18, 0, 0))
+	_, err := view.ForReport(*in, []string{"third.example"}, &o.roster, Counter{}, at(18, 0, 0))
 	if !errors.Is(err, api.ErrNotFound) {
 		t.Errorf("error for a domain that is not in the incident = %v, want %v", err, api.ErrNotFound)
 	}

@@ -1,6 +1,7 @@
 package view
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -33,6 +34,15 @@ func ForNotification(in api.Incident, services []api.Service) (api.Incident, boo
 		own.Recovering = findRecovery(own.Suspicions)
 	}
 	return own, true
+}
+
+// WithFiguresOf returns a result of ForNotification with the start, the downtime and the counts of the same domains' report.
+// The stored counts are of the whole incident's time, in which a domain's mail may mostly have worked.
+func WithFiguresOf(report, own api.Incident) api.Incident {
+	own.Onset = cmp.Or(report.Onset, own.Onset)
+	own.Mail, own.MailByService = report.Mail, report.MailByService
+	own.Spans = append(filter(own.Spans, func(s api.Span) bool { return len(report.SpansOf(s.Service)) == 0 }), report.Spans...)
+	return own
 }
 
 // findRecovery returns when the last of some outages ended, or zero if one lasts.

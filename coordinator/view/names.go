@@ -10,6 +10,7 @@ import (
 	"unicode/utf8"
 
 	"golang.org/x/net/idna"
+	"golang.org/x/net/publicsuffix"
 	"golang.org/x/text/cases"
 	"golang.org/x/text/unicode/norm"
 )
@@ -19,11 +20,12 @@ type Names struct {
 	longestFirst []string
 	owners       map[string][]string // domains, by folded name; a customer's domains may share a title
 	spelling     map[string]string   // by folded name
+	labels       map[string]string   // by domain: its registered name without the ending
 }
 
 // NewNames takes the names of each domain: its own, its title and its addresses.
 func NewNames(byDomain map[string][]string) Names {
-	n := Names{owners: map[string][]string{}, spelling: map[string]string{}}
+	n := Names{owners: map[string][]string{}, spelling: map[string]string{}, labels: map[string]string{}}
 	add := func(name, domain string) {
 		if key := strings.TrimPrefix(fold(name), "the "); key != "" {
 			n.owners[key] = append(n.owners[key], domain)
@@ -32,6 +34,9 @@ func NewNames(byDomain map[string][]string) Names {
 	}
 
 	for _, domain := range slices.Sorted(maps.Keys(byDomain)) {
+		if registered, err := publicsuffix.EffectiveTLDPlusOne(domain); err == nil {
+			n.labels[domain], _, _ = strings.Cut(registered, ".")
+		}
 		for _, name := range byDomain[domain] {
 			// Domains may share an account, whose address then still names the domain that it is in.
 			if _, host, _ := strings.Cut(fold(name), "@"); byDomain[host] != nil {
@@ -88,6 +93,24 @@ func (n Names) FindStrangers(text string, readers []string) (names, strangers []
 
 	slices.Sort(names)
 	return names, filter(readers, func(domain string) bool { return isStranger[domain] })
+}
+
+// IsOfStranger reports whether a name in the file, such as a provider's, tells the readers of another customer. Such a name
+// may be a domain without its ending, or a title with hyphens. It tells nothing new if it is part of a reader's domain.
+func (n Names) IsOfStranger(name string, readers []string) bool {
+	name = fold(name)
+	if name == "" || slices.ContainsFunc(readers, func(domain string) bool { return removeWord(domain, name) != domain }) {
+		return false
+	}
+
+	spaced := strings.NewReplacer("-", " ", "_", " ").Replace(name)
+	return slices.ContainsFunc(n.longestFirst, func(key string) bool {
+		isNamed := removeWord(name, key) != name || removeWord(spaced, key) != spaced
+		if label := n.labels[key]; label != "" {
+			isNamed = isNamed || removeWord(name, label) != name
+		}
+		return isNamed && !slices.ContainsFunc(readers, func(domain string) bool { return slices.Contains(n.owners[key], domain) })
+	})
 }
 
 // fold returns a text in one spelling, whichever keyboard or word processor it comes from.

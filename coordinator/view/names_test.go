@@ -56,3 +56,22 @@ func TestATitleCountsWithoutItsLegalForm(t *testing.T) {
 		}
 	}
 }
+
+func TestWhichNamesInTheFileTellOfAStranger(t *testing.T) {
+	names := NewNames(map[string][]string{
+		"zebra.example":      {"zebra.example", "Harbour Dental, Ltd"},
+		"shop.zebra.example": {"shop.zebra.example"},
+		"own.example":        {"own.example", "Own Goods"},
+	})
+	for name, want := range map[string]bool{
+		"zebra.example": true, "Zebra": true, "zebra-gateway": true, "harbour-dental": true,
+		"own.example": false, "own-goods": false, "acme": false, "zebras": false, "example": false, "": false,
+	} {
+		if got := names.IsOfStranger(name, []string{"own.example"}); got != want {
+			t.Errorf("%q tells own.example of another: %v, want %v", name, got, want)
+		}
+	}
+	if names.IsOfStranger("zebra.example", []string{"shop.zebra.example"}) {
+		t.Error("a domain must be able to read a part of its own name")
+	}
+}

@@ -193,13 +193,13 @@ type Counter interface {
 	FindFirstFailure(in api.Incident) (time.Time, error)
 }
 
-// ForReport returns a domain's part of an incident whose mail has been counted, with the domain's own start, end and
+// ForReport returns some domains' part of an incident whose mail has been counted, with their own start, end and
 // tally. ro is the roster of the incident's time. The error is that of c, or wraps api.ErrNotFound.
-func ForReport(in api.Incident, domain string, ro *roster.Roster, c Counter, now time.Time) (api.Incident, error) {
-	r := newReportReader(in, domain, ro)
+func ForReport(in api.Incident, domains []string, ro *roster.Roster, c Counter, now time.Time) (api.Incident, error) {
+	r := newReportReader(in, domains, ro)
 	if len(r.Status.Services) == 0 {
 		const reason = "the incident has no test messages of %q; the SLA report has the downtime of every domain"
-		return api.Incident{}, fmt.Errorf("%w: "+reason, api.ErrNotFound, domain)
+		return api.Incident{}, fmt.Errorf("%w: "+reason, api.ErrNotFound, strings.Join(domains, ", "))
 	}
 
 	in = r.withInferred(in)
@@ -224,12 +224,12 @@ func ForReport(in api.Incident, domain string, ro *roster.Roster, c Counter, now
 	return own, err
 }
 
-// newReportReader has a domain's services that an incident has counted. One without spans of its own is hit while the
+// newReportReader has the domains' services that an incident has counted. One without spans of its own is hit while the
 // one tested for it is.
-func newReportReader(in api.Incident, domain string, ro *roster.Roster) Reader {
-	r := Reader{Domain: domain}
+func newReportReader(in api.Incident, domains []string, ro *roster.Roster) (r Reader) {
 	for _, name := range in.CountedServices() {
-		if d, _ := in.DomainOfService(name); strings.EqualFold(d, domain) {
+		domain, _ := in.DomainOfService(name)
+		if slices.ContainsFunc(domains, func(d string) bool { return strings.EqualFold(d, domain) }) {
 			then, _ := ro.Service(name)
 			s := api.Service{Name: name, Path: then.Path}
 			isHit := slices.ContainsFunc(in.Impacts, func(i api.Impact) bool { return i.Service == in.MeasuredFor(name) })

@@ -115,7 +115,7 @@ func TestAllReadersAreToldTheSame(t *testing.T) {
 			}
 
 			ro := &roster.Roster{Services: []roster.Service{{Name: mine, Path: path}}}
-			own, err := ForReport(c.in, "Own.test", ro, storedCounts{}, time.Time{})
+			own, err := ForReport(c.in, []string{"Own.test"}, ro, storedCounts{}, time.Time{})
 			if c.hasReport {
 				views = append(views, own)
 			} else if !errors.Is(err, api.ErrNotFound) {

@@ -1,6 +1,7 @@
 package wording
 
 import (
+	"fmt"
 	"regexp"
 
 	"mailquorum/internal/api"
@@ -46,6 +47,33 @@ func MonitorTrouble(class string, isOver bool) Notification {
 		[]string{"The monitor has trouble of its own. Run `mailquorum status` to see it."},
 		"For what to do, read "+section+". To get the full text of such tickets, "+
 			"list a destination under `ticket` in the top-level `alerts`.")
+}
+
+// Nameless words a notification that may name no domain, provider or account.
+func Nameless(kind api.SubjectKind, class string, isOver bool) Notification {
+	what := fmt.Sprintf("a ticket of the kind %q", RunbookSection(class))
+	switch {
+	case kind == api.SubjectTest:
+		what = "a test alert"
+	case class == string(api.LevelOutage):
+		what = "an alert that mail is failing"
+	case class == string(api.LevelBlind):
+		what = "an alert that it cannot test some mail"
+	}
+
+	if isOver {
+		return newNotification("Closed: an earlier notification", []string{"The monitor has closed " + what + "."})
+	}
+	return newNotification("The monitor needs attention", []string{"The monitor has raised " + what + "."})
+}
+
+// ShortenedForCarrier ends a mail that has left through a customer's mailbox, and lacks what that customer may not read.
+func ShortenedForCarrier(isForOperator bool) string {
+	const why = "This mail was sent from the test mailbox of one domain, so it leaves out all that may tell of another. "
+	if isForOperator {
+		return why + "For the rest, run `mailquorum status` and `mailquorum incidents`, or open the status page."
+	}
+	return why + "Your status pages have the rest."
 }
 
 // NarrowAcknowledgement returns an acknowledgement without its comment. One from a pager loses its author too, since

@@ -391,6 +391,13 @@ var bareMilestones = map[api.EventKind]string{
 // remarkVerbs introduce the words of a person.
 var remarkVerbs = map[api.EventKind]string{api.Update: "told the users", api.Note: "noted"}
 
+const forUsersOf = ", for the users of "
+
+// UpdateEvent adds to the timeline's line for an update who reads it. readers are as from NameReaders.
+func UpdateEvent(e api.Event, readers string) string {
+	return "by " + e.By + forUsersOf + readers + strings.TrimPrefix(e.Text, "by "+e.By)
+}
+
 // ReportMilestone words an event of Incident.Milestones for a report.
 func ReportMilestone(e api.Event) string {
 	switch e.What {
@@ -404,6 +411,9 @@ func ReportMilestone(e api.Event) string {
 
 	if bare, ok := bareMilestones[e.What]; ok && e.Text == "" {
 		return bare
+	}
+	if words, ok := strings.CutPrefix(e.Text, "by "+e.By+forUsersOf); ok && e.What == api.Update {
+		return e.By + " told the users of " + words
 	}
 	if words, ok := strings.CutPrefix(e.Text, "by "+e.By+": "); ok && remarkVerbs[e.What] != "" {
 		return e.By + " " + remarkVerbs[e.What] + ": " + words

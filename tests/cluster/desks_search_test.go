@@ -19,14 +19,14 @@ import (
 // and edits. Servers and people name customers wherever they can. Nothing that reaches a customer, at a destination or
 // on its public pages, may tell of another. In the end, no customer may be left with an open alert.
 //
-// Odd seeds have so many domains that outages are inferred.
+// Odd seeds have so many domains that outages are inferred. Half of all seeds name providers after customers.
 func TestSearchDesks(t *testing.T) {
 	skipIfShort(t)
 	for i := range max(*searches, 2) {
 		seed := *firstOf + uint64(i)
 		t.Run(fmt.Sprint("seed-", seed), func(t *testing.T) {
 			t.Logf("to play it again: go test ./tests/cluster -run %s -seed %d -v", t.Name(), seed)
-			s := desksTale{random: rand.New(rand.NewPCG(seed, 14)), gateways: map[int]string{}}
+			s := desksTale{random: rand.New(rand.NewPCG(seed, 14)), gateways: map[int]string{}, hasNamesake: seed%4 >= 2}
 			for s.customers < 3+4*int(seed%2) {
 				s.customers++
 				s.gateways[s.customers] = "acme"
@@ -47,6 +47,8 @@ type desksTale struct {
 	random    *rand.Rand
 	customers int            // that there have ever been
 	gateways  map[int]string // of those that are monitored
+
+	hasNamesake bool // the gateway and an outside provider are named after customers
 }
 
 func (s *desksTale) play() {
@@ -98,6 +100,10 @@ func (s *desksTale) writeFile() string {
 			own = ""
 		}
 		file = edited(file, line, own)
+	}
+	if s.hasNamesake {
+		file = strings.ReplaceAll(file, "gateway: acme", "gateway: "+CustomerDomain(1))
+		file = edited(file, "username: canary@outside-2", "provider: "+Customer(2)+"-mail, username: canary@outside-2")
 	}
 	return file
 }
@@ -228,20 +234,6 @@ func (s *desksTale) readPages() {
 					s.Errorf("%s tells of %s", path, CustomerDomain(other))
 				}
 			}
-		}
-	}
-}
-
-// wantNothingOpen checks that the last message to a webhook about each incident is a resolve.
-func (s *desksTale) wantNothingOpen(hook string) {
-	groupKey := regexp.MustCompile(`"groupKey":"([^"]*)"`)
-	last := map[string]string{}
-	for _, p := range s.find(hook, "") {
-		last[groupKey.FindStringSubmatch(p.Text)[1]] = p.Text
-	}
-	for key, text := range last {
-		if strings.Contains(text, `"status":"firing"`) && !regexp.MustCompile(`/(backlog|silence)/`).MatchString(key) {
-			s.Errorf("%s is left with the open alert %s: %s", hook, key, text)
 		}
 	}
 }

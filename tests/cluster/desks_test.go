@@ -153,9 +153,11 @@ const (
 var (
 	anyCustomer    = regexp.MustCompile(`(?i)\bc\d{3}\b`)
 	countOfDomains = regexp.MustCompile(`(?i)\b(\d+|two|three|other|more|all|both) (\w+ )?domains|\d+ (more|other) domain`)
+	forStaff       = regexp.MustCompile(`mailquorum [a-z]+|secrets/|(?i:runbook)|on-call|your team|monitor\.test/|grafana`)
 )
 
-// wantNothingOfOthers reads all that the desks have got. marks returns further words by which a customer is known.
+// wantNothingOfOthers reads all that the desks have got, which must tell of no other customer, and have nothing that is
+// meant for the provider's staff. marks returns further words by which a customer is known.
 func (d *desks) wantNothingOfOthers(marks map[string][]string) {
 	d.Helper()
 	d.mu.Lock()
@@ -164,7 +166,7 @@ func (d *desks) wantNothingOfOthers(marks map[string][]string) {
 	for desk, posts := range d.posts {
 		own, _, _ := strings.Cut(desk, "-")
 		for _, p := range posts {
-			found := countOfDomains.FindAllString(p.Text, -1)
+			found := slices.Concat(countOfDomains.FindAllString(p.Text, -1), forStaff.FindAllString(p.Text, -1))
 			for _, name := range anyCustomer.FindAllString(p.Text, -1) {
 				if !strings.EqualFold(name, own) {
 					found = append(found, name)
@@ -194,4 +196,18 @@ func (d *desks) say(r api.Remark) {
 func servicesOfCustomer(i int) []string {
 	domain := CustomerDomain(i)
 	return []string{domain + "-inbound", domain + "-outbound", domain + "-internal"}
+}
+
+// wantNothingOpen checks that the last message to a webhook about each incident is a resolve.
+func (d *desks) wantNothingOpen(hook string) {
+	groupKey := regexp.MustCompile(`"groupKey":"([^"]*)"`)
+	last := map[string]string{}
+	for _, p := range d.find(hook, "") {
+		last[groupKey.FindStringSubmatch(p.Text)[1]] = p.Text
+	}
+	for key, text := range last {
+		if strings.Contains(text, `"status":"firing"`) && !regexp.MustCompile(`/(backlog|silence)/`).MatchString(key) {
+			d.Errorf("%s is left with the open alert %s: %s", hook, key, text)
+		}
+	}
 }

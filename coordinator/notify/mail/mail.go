@@ -24,10 +24,15 @@ import (
 // Letter is a mail that has no sender yet.
 type Letter struct {
 	To       string
-	Compose  func(from string) []byte // returns the message for a sender
-	Audience *notify.Audience         // of its readers; nil: the operator
+	Audience *notify.Audience // of its readers; nil: the operator
+
+	// Compose returns the message for a sender, which has only what that sender's owner may read. Loss says how much it
+	// then lacks.
+	Compose func(from string) []byte
+	Loss    func(from string) notify.Loss
 
 	IsAlert        bool // it should wake somebody
+	OpensAlert     bool // it is the first to do so, and no copy
 	EndsAlert      bool // it resolves one that did
 	MayHaveArrived bool // by an earlier attempt
 }
@@ -41,6 +46,10 @@ type Config struct {
 	Name   string
 	To     string     // see probes.ValidAddress
 	Submit SubmitFunc // nil on a node without an agent, which leaves the mail to other nodes
+
+	// Limit returns the only services of which a mail between two addresses may tell, or false if it may tell of all.
+	// Without it, all mail may.
+	Limit func(from, to string) (services []string, isLimited bool)
 }
 
 // Destination is a notify.Destination. A mailbox does not deduplicate: if the server's answer is
@@ -68,12 +77,15 @@ func (d *Destination) Send(ctx context.Context, e notify.Event) error {
 		return &notify.Error{Permanent: true, Rejected: true, Err: err}
 	}
 
-	wakes := api.Level(e.Class).Wakes()
+	isWaking := func(v notify.Event) bool { return api.Level(v.Class).Wakes() }
+	wakes := isWaking(e)
 	err := d.cfg.Submit(ctx, Letter{
 		To:             d.cfg.To,
-		Compose:        func(from string) []byte { return compose(time.Now(), from, d.cfg.To, e) },
+		Compose:        func(from string) []byte { return compose(time.Now(), from, d.cfg.To, e, d.findCarrier(from)) },
+		Loss:           func(from string) notify.Loss { return e.LossBy(d.findCarrier(from)) },
 		Audience:       e.Audience,
 		IsAlert:        wakes && e.Action == store.Trigger,
+		OpensAlert:     wakes && e.Action == store.Trigger && !e.IsCopy && !slices.ContainsFunc(e.Earlier, isWaking),
 		EndsAlert:      wakes && e.Action == store.Resolve,
 		MayHaveArrived: e.MayHaveArrived,
 	})
@@ -89,12 +101,23 @@ func (d *Destination) Send(ctx context.Context, e notify.Event) error {
 	}
 }
 
+// findCarrier returns the audience of those who can read the mail at its sender.
+func (d *Destination) findCarrier(from string) *notify.Audience {
+	if d.cfg.Limit != nil {
+		if services, isLimited := d.cfg.Limit(from, d.cfg.To); isLimited {
+			return notify.NewAudience(services)
+		}
+	}
+	return nil
+}
+
 // compose returns the message (RFC 5322). The mails of one alert form a thread. They are not marked
 // as automatic (RFC 3834), because Jira Service Management rejects such mail, and Zendesk suspends it.
-func compose(now time.Time, from, to string, e notify.Event) []byte {
+func compose(now time.Time, from, to string, e notify.Event, carrier *notify.Audience) []byte {
 	_, domain, _ := strings.Cut(from, "@")
 	thread := sha256.Sum256([]byte(e.Alert.Key()))
 	message := sha256.Sum256(fmt.Append(nil, e.Alert.Key(), e.Action, e.Revision, to, firstRevision(e)))
+	e = e.ForCarrier(carrier)
 
 	var b bytes.Buffer
 	for _, field := range [][2]string{

@@ -23,7 +23,7 @@ func TestAServersTextCannotAddAField(t *testing.T) {
 		Action: store.Trigger, Severity: notify.Warning, Summary: "Größe\r\nBcc: thief@evil.test. More.",
 		Alert: api.AlertID{Cluster: "demo", Subject: "route/acme", Epoch: 1},
 	}
-	m, err := mail.ReadMessage(bytes.NewReader(compose(time.Now(), "canary@a.test", "ops@b.test", e)))
+	m, err := mail.ReadMessage(bytes.NewReader(compose(time.Now(), "canary@a.test", "ops@b.test", e, nil)))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -84,7 +84,7 @@ func TestSendSaysWhetherTheMailMayHaveLeft(t *testing.T) {
 
 // Help desks drop mail that calls itself automatic.
 func TestATicketIsNotMarkedAsAutomatic(t *testing.T) {
-	message := compose(time.Now(), "canary@a.test", "desk@b.test", notify.Event{})
+	message := compose(time.Now(), "canary@a.test", "desk@b.test", notify.Event{}, nil)
 	for _, field := range []string{"Auto-Submitted", "X-Auto-Response-Suppress"} {
 		if bytes.Contains(message, []byte(field)) {
 			t.Errorf("the ticket has the field %s:\n%s", field, message)

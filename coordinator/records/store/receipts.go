@@ -46,8 +46,9 @@ type Receipt struct {
 	Answer   string        `json:"Answer,omitempty"`   // to the last attempt that failed, without secrets
 
 	// A host of 0.9.2 leaves these empty.
-	News       uint32 `json:"News,omitempty"`       // a checksum of what the notification has said, never 0
-	IsNarrowed bool   `json:"IsNarrowed,omitempty"` // it was worded for some domains only
+	News         uint32 `json:"News,omitempty"`         // a checksum of what the notification has said, never 0
+	IsNarrowed   bool   `json:"IsNarrowed,omitempty"`   // it was worded for some domains only
+	HidesSubject bool   `json:"HidesSubject,omitempty"` // its key had a digest in place of a name
 }
 
 // HasFailed reports whether the receipt shows a failed attempt. The intent of a retry replaces that receipt.

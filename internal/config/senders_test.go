@@ -1,0 +1,52 @@
+package config
+
+import (
+	"strings"
+	"testing"
+)
+
+func TestWhatASendersOwnerMayRead(t *testing.T) {
+	const file = `accounts:
+  a:     {username: canary@a.test, smtp: mail.host.test, imap: mail.host.test}
+  b:     {username: canary@b.test, smtp: mail.host.test, imap: mail.host.test}
+  out:   {username: canary@out.test, smtp: mail.out.test, imap: mail.out.test}
+  relay: {username: relay, address: news@b.test, smtp: mail.relay.test}
+domains:
+  a.test:     {account: a, outside: [out, relay]}
+  b.test:     {account: b}
+  alias.test: {account: b, address: canary@alias.test}
+`
+	const all = "anything"
+	for _, c := range []struct{ more, from, to, want string }{
+		{"", "canary@out.test", "ops@staff.test", all},
+		{"", "canary@a.test", "ops@staff.test", "a.test-inbound a.test-outbound a.test-internal"},
+		{"", "canary@a.test", "ops@A.test", all},
+		{"", "canary@alias.test", "ops@a.test", "alias.test-internal b.test-internal"},
+		{"", "news@b.test", "ops@staff.test", "b.test-internal"}, // its bounces go there
+		{"", "unknown@out.test", "ops@staff.test", ""},
+		{"http: {public_by_domain: false}\n", "canary@a.test", "ops@staff.test", all},
+	} {
+		f, err := Parse(FileName, []byte(file+c.more))
+		if err != nil {
+			t.Fatal(err)
+		}
+		n := &Node{File: f, Accounts: map[string]*NodeAccount{}}
+		for _, s := range f.Services {
+			for _, r := range s.Routes {
+				n.Accounts[r.From] = &NodeAccount{Account: *f.Accounts[r.From]}
+				n.Routes = append(n.Routes, NodeRoute{Route: *r})
+				if r.Sender == "" {
+					n.Routes[len(n.Routes)-1].Sender = f.Accounts[r.From].Address
+				}
+			}
+		}
+
+		got := all
+		if services, isLimited := n.ListSenders().Limit(c.from, c.to); isLimited {
+			got = strings.Join(services, " ")
+		}
+		if got != c.want {
+			t.Errorf("%sa mail from %s to %s may tell of %q, want %q", c.more, c.from, c.to, got, c.want)
+		}
+	}
+}
