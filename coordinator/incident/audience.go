@@ -263,7 +263,8 @@ func (p Part) judgeDelivery() (s Standing) {
 	m, o := p.whole, &p.own.s.outage
 	if s.Level = o.worstLevel(); s.Level != "" {
 		for _, x := range o.Members {
-			if x.Level == s.Level && x.isDue() && m.reasonOf(x) == "" { // else the machine is about to announce it
+			isAnnounced := x.isDue() && m.reasonOf(x) == "" // else the machine is about to announce it
+			if x.Level == s.Level && isAnnounced && !p.hasLeftGroup(x) {
 				s.Failing = append(s.Failing, x.Service)
 			}
 		}
@@ -283,6 +284,20 @@ func (p Part) judgeDelivery() (s Standing) {
 
 	blocker, until := o.closeBlocker()
 	return Standing{IsOver: blocker == "" && !m.now.Before(until), HoldDown: m.timing.Scale(firstHoldDown)}
+}
+
+// hasLeftGroup reports whether a member's trouble is only inferred, from domains that have been failing ever since its own
+// mail came back. Their failures are no sign that it fails again. Those of a domain that has had a relapse are.
+func (p Part) hasLeftGroup(x *member) bool {
+	o := &p.whole.s.outage
+	hasRelapsed := func(tried *member) bool {
+		return tried.Level != "" && tried.Group == x.Group && tried.Service != x.Service &&
+			o.verdict(tried.Service).Latest.Delivered.After(cmp.Or(tried.Onset, o.Onset))
+	}
+
+	v := o.verdict(x.Service)
+	isInferred := v.Trouble() != nil && v.Trouble().IsInferred(x.Service)
+	return isInferred && v.Latest.WorksSince(o.Onset) && !slices.ContainsFunc(o.Members, hasRelapsed)
 }
 
 func (p Part) judgeEpisode(id api.AlertID) Standing {

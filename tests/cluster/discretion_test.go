@@ -118,7 +118,7 @@ func TestACustomersResolveHasTheFiguresOfItsReport(t *testing.T) {
 // The gateway is named after the second customer. A company's own team keeps what a customer is spared.
 func TestOnlyATeamOfTheCompanyReadsWhatIsForItsStaff(t *testing.T) {
 	file := withDesks(withDesks(desksFile(2), 1, firstDesks...), 2, "chat")
-	file = strings.ReplaceAll(file, "gateway: acme", "gateway: c002.test") + `providers: {c002.test: {support: "contract 4711"}}` + "\n"
+	file = "providers: {c002.test: {support: contract 4711}}\n" + strings.ReplaceAll(file, "gateway: acme", "gateway: c002.test")
 	for areApart, file := range map[bool]string{true: file, false: asOneCompany(file)} {
 		t.Run(map[bool]string{true: "customers", false: "one company"}[areApart], func(t *testing.T) {
 			atDesks(t, file, func(d *desks) {
