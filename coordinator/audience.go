@@ -123,11 +123,9 @@ func (nf *notifier) addTools(e notify.Event, onset time.Time) notify.Event {
 // another monitored domain keeps nothing but its provider. A customer gets none of the operator's support contacts, and
 // only the servers in its own domains are called its own.
 func (nf *notifier) narrowContacts(a *notify.Audience) wording.Contacts {
-	isOfOther := map[string]bool{} // by domain
-	for i := range nf.Node.Roster.Services {
-		if s := &nf.Node.Roster.Services[i]; s.Path != nil {
-			isOfOther[strings.ToLower(s.Path.Domain)] = !a.Has(s.Name)
-		}
+	isOfOther := func(domain string) bool {
+		service, isMonitored := nf.serviceOfDomain[strings.ToLower(domain)]
+		return isMonitored && !a.Has(service)
 	}
 
 	own := nf.Contacts
@@ -145,7 +143,7 @@ func (nf *notifier) narrowContacts(a *notify.Audience) wording.Contacts {
 
 	add := func(key string) {
 		account, exists := nf.Contacts.Accounts[key]
-		if _, domain, _ := strings.Cut(account.Address, "@"); isOfOther[strings.ToLower(domain)] {
+		if _, domain, _ := strings.Cut(account.Address, "@"); isOfOther(domain) {
 			account = wording.MonitorAccount{Provider: account.Provider}
 		}
 		if exists {

@@ -63,8 +63,9 @@ func Run(ctx context.Context, opt Options) []Result {
 	defer stop()
 
 	var readers sync.WaitGroup
+	senders := agent.SenderAddresses(opt.Routes)
 	for _, mc := range opt.Mailboxes {
-		mc.Senders = agent.SenderAddresses(opt.Routes)
+		mc.Senders = senders
 		mc.Keys = []probes.Key{c.key, c.hostKey.ForChecks()}
 		box := newMailbox(mc)
 		box.Reader = c.newReader(mc, c.newHandler(mc.Name, box))

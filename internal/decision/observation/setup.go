@@ -53,7 +53,7 @@ func (s *Setups) End(service *roster.Service) {
 // have seen them before. Canaries with an attachment, and those that go past the gateway, do not show that ordinary
 // mail works.
 func (s *Setups) Learn(service *roster.Service, t roster.Timing, all []*Observation) (hasLearned bool) {
-	if !s.IsSettingUp(service) {
+	if len(all) == 0 || !s.IsSettingUp(service) {
 		return false
 	}
 
