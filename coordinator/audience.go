@@ -58,7 +58,7 @@ func (nf *notifier) describe(a *notify.Audience, destination string, e notify.Ev
 	if isForStaff || !areCustomers {
 		return e
 	}
-	return nf.findNamesakes(names, a, e.Alert.Subject.Provider()).hideIn(forCustomer(e))
+	return nf.findNamesakes(names, e).hideIn(forCustomer(e))
 }
 
 func (nf *notifier) flowsOf(services []string) (flows wording.MailFlows) {

@@ -1,6 +1,9 @@
 package coordinator
 
 import (
+	"cmp"
+	"fmt"
+	"maps"
 	"regexp"
 	"slices"
 	"strings"
@@ -35,24 +38,40 @@ func forCustomer(e notify.Event) notify.Event {
 // namesakes are the providers and accounts that bear another customer's name. Each has the words that stand for it.
 type namesakes map[string]string
 
-// findNamesakes returns those that an audience's notification may name. provider is that of its alert.
-func (nf *notifier) findNamesakes(names view.Names, a *notify.Audience, provider string) namesakes {
-	var domains []string
-	roles := namesakes{provider: wording.NameRole("")}
-	for _, service := range a.Services() {
-		s, _ := nf.Node.Roster.Service(service)
-		domains = append(domains, domainOf(s))
-		for _, r := range s.Routes {
-			for _, account := range []string{nf.Contacts.Routes[r.Name].From, nf.Contacts.Routes[r.Name].To} {
-				if roles[account] == "" {
-					roles[account] = wording.NameRole(roster.Outside)
-				}
-			}
+// listRoles returns the role of each provider on any path. A domain's mail may pass one that the file gives only to others.
+func listRoles(ro *roster.Roster) map[string]string {
+	roles := map[string]string{}
+	for _, s := range ro.Services {
+		if s.Path == nil {
+			roles[s.Provider] = cmp.Or(roles[s.Provider], wording.NameRole(""))
+			continue
 		}
-		if s.Path != nil {
-			for _, p := range s.Path.Providers {
+		for _, p := range s.Path.Providers {
+			if p.Kind != roster.DNS {
 				roles[p.Name] = wording.NameRole(p.Kind)
 			}
+		}
+	}
+	return roles
+}
+
+// findNamesakes returns those that an event for an audience names.
+func (nf *notifier) findNamesakes(names view.Names, e notify.Event) namesakes {
+	roles := namesakes{e.Alert.Subject.Provider(): wording.NameRole("")}
+	var domains []string
+	for _, service := range e.Audience.Services() {
+		s, _ := nf.Node.Roster.Service(service)
+		domains = append(domains, domainOf(s))
+		for _, r := range s.Routes { // their names have those of the accounts
+			roles[nf.Contacts.Routes[r.Name].From] = wording.NameRole(roster.Outside)
+			roles[nf.Contacts.Routes[r.Name].To] = wording.NameRole(roster.Outside)
+		}
+	}
+
+	text := strings.ToLower(fmt.Sprint(e.Alert.Subject, e.Title, e.Summary, e.Body, e.Details))
+	for name, role := range nf.roles {
+		if strings.Contains(text, strings.ToLower(name)) {
+			roles[name] = role
 		}
 	}
 
@@ -68,9 +87,10 @@ func (nf *notifier) findNamesakes(names view.Names, a *notify.Audience, provider
 
 // hideIn returns an event in which the namesakes, and the hosts and addresses below them, have given way to their roles.
 func (n namesakes) hideIn(e notify.Event) notify.Event {
-	for name, role := range n {
+	longestFirst := func(a, b string) int { return cmp.Or(len(b)-len(a), strings.Compare(a, b)) }
+	for _, name := range slices.SortedFunc(maps.Keys(n), longestFirst) {
 		pattern := regexp.MustCompile(`(?i)(^|[^\w.@])((?:[\w+]+[.@])*` + regexp.QuoteMeta(name) + `)\b`)
-		hide := func(text string) string { return replaceName(pattern, text, role) }
+		hide := func(text string) string { return replaceName(pattern, text, n[name]) }
 
 		e.Title, e.Summary, e.Body = hide(e.Title), hide(e.Summary), slices.Clone(e.Body)
 		for i := range e.Body {

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"mailquorum/coordinator/notify"
+	"mailquorum/coordinator/notify/mail"
 	"mailquorum/coordinator/notify/pagerduty"
 	"mailquorum/coordinator/records/store"
 	"mailquorum/internal/cluster/bundle"
@@ -98,7 +99,7 @@ func TestEveryDestinationGetsTheLinks(t *testing.T) {
 	} {
 		to := config.NodeDestination{Name: string(kind), Secret: url, Token: token}
 		to.Destination = config.Destination{Type: kind, URL: srv.URL, URLs: []string{srv.URL}, Allow: []string{"127.0.0.1"}}
-		d, err := Network{}.newDestination(to, &config.Node{File: &config.File{}}, 1, nil, nil)
+		d, err := Network{}.newDestination(to, &config.Node{File: &config.File{}}, 1, mail.Config{}, nil)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -15,9 +15,6 @@ import (
 // minMailBurst is how many such mails a region may send with one mailbox within burstWindow, at least.
 const minMailBurst = 2
 
-// A reserve keeps room for each customer's alert and resolve, which no canary can take. That is at most this part of it.
-const maxKept = 1.0 / 3
-
 // Mail is a mail to people, which the account that sends on a route has to pay for.
 type Mail struct {
 	Route observer.Route
@@ -27,12 +24,13 @@ type Mail struct {
 	IsEssential bool // it opens or resolves an alert
 }
 
-// KeepForAlerts sets a part of some reserves aside for essential mail. It takes the number of customers by the reserve's
-// name. All regions share that work, so the part is enough for two alerts a day, or for one while a host is down.
+// KeepForAlerts sets a part of some reserves aside for essential mail, which no canary can take. It is given the number
+// of customers by the reserve's name. All regions share that work, so the part is enough for two alerts a day, or for one
+// while a host is down.
 func (p *Pacer) KeepForAlerts(customers map[string]int) {
 	for name, r := range p.reserves {
 		each := (customers[name] + len(p.roster.Regions) - 1) / len(p.roster.Regions)
-		r.kept = min(2*each, int(maxKept*float64(r.size)))
+		r.kept = min(2*each, roster.Reserve{Size: r.size}.MostKept())
 		r.size -= r.kept
 	}
 }

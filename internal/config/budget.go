@@ -435,6 +435,8 @@ const notableInterval = 15 * time.Minute
 
 // warnAboutLimits warns once for each account whose limit makes an outage take long to notice.
 func (c adviser) warnAboutLimits() {
+	c.warnAboutMailedCustomers()
+
 	warned := map[string]bool{} // by account
 	for _, l := range c.f.limits {
 		var slowest *Service
@@ -451,6 +453,28 @@ func (c adviser) warnAboutLimits() {
 				"%s %s at most %d messages a day, so an outage of %s alone %s. If your plan allows more, set daily_limit",
 				l.login, l.verb, l.perDay, slowest.Name, c.f.describeAlertAt(slowest, slowest.Interval))
 		}
+	}
+}
+
+// warnAboutMailedCustomers warns if the outside accounts together cannot keep room for one alert to each customer who gets
+// that by mail. Only they can reach a customer whose own mail is stuck.
+func (c adviser) warnAboutMailedCustomers() {
+	counts := c.f.CountMailedCustomers()
+	var tightest *limit
+	var customers, room int
+	for _, l := range c.f.limits {
+		isInbound := func(s *stream) bool { return s.service.Path != nil && s.service.Path.Direction == roster.Inbound }
+		if n := counts[l.name()]; n > 0 && slices.ContainsFunc(l.streams, isInbound) {
+			room += roster.Reserve{Size: l.reserve()}.MostKept() * len(l.regions)
+			if n > customers {
+				tightest, customers = l, n
+			}
+		}
+	}
+
+	if customers > room {
+		c.warnf(entry("accounts", tightest.account), "%d customers get their alerts by mail, but the outside accounts can keep room "+
+			"for only %d such messages a day: raise daily_limit, or give them a chat room or a pager", customers, room)
 	}
 }
 

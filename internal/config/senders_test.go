@@ -1,6 +1,7 @@
 package config
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 )
@@ -47,6 +48,26 @@ domains:
 		}
 		if got != c.want {
 			t.Errorf("%sa mail from %s to %s may tell of %q, want %q", c.more, c.from, c.to, got, c.want)
+		}
+	}
+}
+
+func TestTooManyMailedCustomersGetAWarning(t *testing.T) {
+	for limit, want := range map[int]bool{20: true, 1000: false} {
+		file := fmt.Sprintf("accounts:\n  out: {username: canary@out.test, smtp: mail.out.test, daily_limit: %d}\n", limit)
+		domains, destinations := "domains:\n", "alerts: {page: [ops]}\ndestinations:\n  ops: {type: slack}\n"
+		for i := range 4 {
+			file += fmt.Sprintf("  c%d: {username: canary@c%[1]d.test, smtp: mail.host.test, imap: mail.host.test}\n", i)
+			domains += fmt.Sprintf("  c%d.test: {account: c%[1]d, outside: [out], alerts: {page: [desk%[1]d]}}\n", i)
+			destinations += fmt.Sprintf("  desk%d: {type: mail, to: desk%[1]d@elsewhere.test}\n", i)
+		}
+
+		f, err := Parse(FileName, []byte(file+domains+destinations))
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := strings.Contains(fmt.Sprint(f.Warnings), "4 customers get their alerts by mail"); got != want {
+			t.Errorf("with a daily_limit of %d, the warnings are: %v", limit, f.Warnings)
 		}
 	}
 }

@@ -76,6 +76,9 @@ type Reserve struct {
 	Size int    `json:"size"` // messages in any Day
 }
 
+// MostKept returns how much of the reserve may be kept for the alerts that go to customers by mail.
+func (r Reserve) MostKept() int { return r.Size / 3 }
+
 // IsForSending reports whether the reserve is of what an account may send, and not of what it may receive.
 func (r Reserve) IsForSending() bool { return strings.HasSuffix(r.Name, " sends") }
 

@@ -97,14 +97,15 @@ func (b *bubble) playGatewayOutage() {
 	b.Gateway.Set(mailsim.RcptReply("554 5.7.1 service unavailable"), mailsim.In)
 	b.within(3*time.Minute, "all domains down", b.state(api.Down, inboundOfCustomers()...))
 
-	for _, pager := range []*pagersim.Server{b.Pager, b.OtherTeam} {
-		alert := b.awaitAlert(pager, 1)
-		b.Logf("alerted after %v: %s", alert.Opened.Sub(began), alert.Summary)
-		var tried, all int
-		_, extent, _ := strings.Cut(alert.Summary, " for all ")
-		if _, err := fmt.Sscanf(extent, "%d domains behind Acme (%d confirmed). Call Acme.", &all, &tried); err != nil || tried > 7 || all != *customers {
-			b.Errorf("the alert says: %s", alert.Summary)
-		}
+	alert := b.awaitAlert(b.Pager, 1)
+	b.Logf("alerted after %v: %s", alert.Opened.Sub(began), alert.Summary)
+	var tried, all int
+	_, extent, _ := strings.Cut(alert.Summary, " for all ")
+	if _, err := fmt.Sscanf(extent, "%d domains behind Acme (%d confirmed). Call Acme.", &all, &tried); err != nil || tried > 7 || all != *customers {
+		b.Errorf("the alert says: %s", alert.Summary)
+	}
+	if own := b.awaitAlert(b.OtherTeam, 1).Summary; !strings.HasPrefix(own, CustomerDomain(*customers)+": inbound mail is refused") {
+		b.Errorf("the other team's alert must be about its own domain, and says: %s", own)
 	}
 
 	time.Sleep(time.Until(began.Add(5 * time.Minute)))
