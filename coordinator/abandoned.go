@@ -12,8 +12,6 @@ import (
 	"mailquorum/coordinator/records/store"
 	"mailquorum/internal/api"
 	"mailquorum/internal/cluster/node"
-	"mailquorum/internal/decision/verdict"
-	"mailquorum/internal/roster"
 	"mailquorum/internal/wording"
 )
 
@@ -67,29 +65,6 @@ func (s *sweeper) sweep(ctx context.Context) {
 	}
 }
 
-// hasUnconfirmedTrouble reports whether some mail has an unconfirmed alert, or is about to get one, and no quorum is in
-// contact to judge it. All coordinators use the same key for that alert, so resolving a missing one's would end ours.
-func (d *decider) hasUnconfirmedTrouble() bool {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-
-	isHeard := func(*verdict.Ballot) bool { return true }
-	return slices.ContainsFunc(d.Node.Roster.Services, func(s roster.Service) bool {
-		m := d.providers[s.Provider].machine
-		return m.IsUnconfirmed(s.Name) || m.HasUnconfirmedAlert() && !m.Verdict(s.Name).IsQuorum(isHeard)
-	})
-}
-
-// isSuppressing reports whether some trouble has no incident here only because of the flap suppression. Another
-// coordinator's ticket about it is then still true.
-func (d *decider) isSuppressing(subject api.Subject) bool {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-
-	p := d.providers[subject.Provider()]
-	return p != nil && p.machine.IsSuppressing(subject.Kind())
-}
-
 // skipRecordedEpochs keeps new incidents from taking the names of those that were copied from other histories.
 func (s *sweeper) skipRecordedEpochs() {
 	seen := map[api.Subject]bool{}
@@ -139,7 +114,7 @@ func (s *sweeper) resolveUnconfirmed(ctx context.Context, now time.Time) {
 		return
 	}
 
-	for provider := range s.decider.providers {
+	for _, provider := range s.decider.listProviders() {
 		subject := api.NewSubject(api.SubjectUnconfirmed, provider)
 		e := s.abandonedEvent(now, api.AlertID{Cluster: s.node.Roster.Cluster, Subject: subject})
 		e.Services = s.node.Roster.ServicesOf(provider)

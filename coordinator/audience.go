@@ -165,16 +165,6 @@ func (nf *notifier) narrowContacts(a *notify.Audience) wording.Contacts {
 	return own
 }
 
-// readPart calls read with an audience's part of the machine of an alert's provider, if there is one.
-func (d *decider) readPart(a *notify.Audience, alert api.AlertID, contacts wording.Contacts, read func(incident.Part)) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-
-	if p := d.providers[alert.Subject.Provider()]; p != nil {
-		read(p.machine.Narrow(a.Services(), contacts))
-	}
-}
-
 // narrowIncident returns an audience's part of an incident. failing are services that it affects now, even if only by
 // inference.
 func (nf *notifier) narrowIncident(a *notify.Audience, in api.Incident, failing []string) (api.Incident, bool) {
@@ -329,15 +319,6 @@ func (nf *notifier) wordEnd(now time.Time, a *notify.Audience, e notify.Event, i
 		text.Details = append(text.Details, wording.FailedAgain(next))
 	}
 	return text
-}
-
-// findDeliveryID returns the ID of a provider's newest delivery incident.
-func (d *decider) findDeliveryID(provider string) string {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-
-	m := d.providers[provider].machine
-	return api.IncidentID(m.Subject(), m.Counters().Opened)
 }
 
 // narrowRemark returns a silence, maintenance or drill with only an audience's services. It keeps what the person has

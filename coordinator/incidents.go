@@ -129,3 +129,19 @@ func alertTransition(in api.Incident) incident.Transition {
 	}
 	return n
 }
+
+// transitionAction returns the effect of a transition on its alert, or "" if it only extends the timeline.
+func transitionAction(n incident.Transition) store.Action {
+	switch n.Kind {
+	case incident.TransitionClosed:
+		return store.Resolve
+	case incident.TransitionImpact, incident.TransitionRecovering, incident.TransitionReopened:
+		if !n.IsCorrection {
+			return ""
+		}
+	}
+	if n.Early {
+		return ""
+	}
+	return store.Trigger
+}

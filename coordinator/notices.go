@@ -196,22 +196,3 @@ func markDeclared(services []api.Service, n statusfeed.Notice) {
 		}
 	}
 }
-
-// isAnyUp reports whether the canaries of one of the services arrive.
-func (d *decider) isAnyUp(services []string) bool {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	return slices.ContainsFunc(services, func(s string) bool { return d.states.current[s].State == api.Up })
-}
-
-// cannotTestAny reports whether too few regions can test one of the services, or confirm its failures.
-func (d *decider) cannotTestAny(services []string) bool {
-	return slices.ContainsFunc(services, func(name string) bool {
-		s, exists := d.Node.Roster.Service(name)
-		if !exists {
-			return false
-		}
-		v := d.deliveryVerdict(s)
-		return v.IsBlind() || v.LacksSecondNetwork()
-	})
-}

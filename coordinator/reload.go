@@ -4,7 +4,6 @@ import (
 	"time"
 
 	"mailquorum/internal/api"
-	"mailquorum/internal/roster"
 )
 
 // keepLastState is for how long a state outlasts its coordinator. A rendering of the public view is shown for five more
@@ -35,23 +34,4 @@ func (c *Coordinator) LastStates() LastStates {
 		}
 	}
 	return states
-}
-
-// listLastStates returns api.Status.BeforeReload for some services.
-func (d *decider) listLastStates(now time.Time, services []roster.Service) map[string]api.Service {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-
-	kept := map[string]api.Service{}
-	for _, s := range services {
-		if last := d.states.beforeReload[s.Name]; now.Before(last.until) {
-			kept[s.Name] = last.service
-		}
-	}
-	return kept
-}
-
-// isConclusive reports whether a state says anything about mail. The others also come from regions that still reload.
-func isConclusive(state api.State) bool {
-	return state != api.Unknown && state != api.NotConfirmed && state != api.Blind
 }

@@ -2,7 +2,6 @@ package coordinator
 
 import (
 	"bytes"
-	"cmp"
 	"crypto/rand"
 	"errors"
 	"fmt"
@@ -17,7 +16,6 @@ import (
 	"mailquorum/internal/api"
 	"mailquorum/internal/cluster/wire"
 	"mailquorum/internal/roster"
-	"mailquorum/internal/wait"
 )
 
 // Limits on remarks.
@@ -34,7 +32,7 @@ const (
 // remarks validates people's remarks and shares them between the coordinators.
 type remarks struct {
 	*Config
-	notifier *notifier
+	changed func(now time.Time) // is called for each remark that may begin or end a silence or a drill
 
 	adding   sync.Mutex // lets AddRemark see that a request is a repeat, even of one that is under way
 	entering sync.Mutex // lets publishWindow take one window at a time
@@ -43,8 +41,8 @@ type remarks struct {
 	quotas map[string]quota // by coordinator
 }
 
-func newRemarks(cfg *Config, nf *notifier) *remarks {
-	rs := &remarks{Config: cfg, notifier: nf, quotas: map[string]quota{}}
+func newRemarks(cfg *Config, changed func(time.Time)) *remarks {
+	rs := &remarks{Config: cfg, changed: changed, quotas: map[string]quota{}}
 	for _, n := range cfg.Node.Roster.Coordinators() {
 		rs.quotas[n.Name] = quota{}
 	}
@@ -97,66 +95,6 @@ func (rs *remarks) endSilencesOfRemovedHosts() {
 	}
 }
 
-// AddRemark saves a person's remark and sends it to the other coordinators. It returns the
-// remark with its ID and times filled in. The error is api.ErrInvalid, api.ErrNotFound, or
-// api.ErrNotSaved, in which case the remark still takes effect. For a silence or maintenance that
-// exists already, and for a FormID that it has seen, it returns the existing one.
-func (c *Coordinator) AddRemark(r api.Remark) (api.Remark, error) {
-	c.remarks.adding.Lock()
-	defer c.remarks.adding.Unlock()
-
-	now := time.Now().UTC().Truncate(time.Second)
-	isForm := r.FormID != ""
-	r.ID, r.FormID = cmp.Or(r.FormID, strings.ToLower(rand.Text())), ""
-	r.Made = now
-	r.AreNamesChecked, r.IsWithheld = r.AreNamesChecked && r.IsPublicText(), false
-	if c.cfg.Store.HasRemark(r.ID) {
-		return c.remarks.answerRepeat(r)
-	}
-
-	if r.Kind == api.Acknowledged {
-		return c.acknowledge(r)
-	}
-	if r.At.IsZero() && r.Incident != "" {
-		r.At = now
-	}
-	if r.From.IsZero() && !r.Until.IsZero() {
-		r.From = now
-	}
-	r.Providers, r.ForAll = nil, nil
-	if r.Kind == api.Maintenance {
-		r.Providers, r.ForAll = findExcused(c.node.Roster, r.Services)
-	}
-	r.Services = expandNames(c.node.Roster, r.Services)
-	if r.IsPublicText() {
-		var err error
-		if r, err = c.addressText(r); err != nil {
-			return r, err
-		}
-	}
-	if r.Kind == api.Responsible {
-		provider, err := c.resolveProvider(r.Incident, r.Provider)
-		if err != nil {
-			return r, err
-		}
-		r.Provider, r.ProviderKind = provider.Name, provider.Kind
-	}
-	if r.Kind == api.Responsible || r.Kind == api.FalseAlarm || r.Kind == api.ProviderConfirmed {
-		r.Made = time.Now().UTC() // of two decisions within a second, the later one must win
-	}
-	if r.Kind == api.End {
-		var err error
-		if r.At, err = c.findWithdrawn(r, isForm); err != nil {
-			return r, err
-		}
-		r.Withdraws = c.cfg.isOpenAnnouncement(r.Of)
-	}
-	if r.Kind == api.Silence || r.Kind == api.Maintenance {
-		return c.remarks.publishWindow(r)
-	}
-	return r, c.remarks.publishRemark(r)
-}
-
 // answerRepeat returns what a form did when it was first sent. It does not confirm what has been ended since.
 func (rs *remarks) answerRepeat(r api.Remark) (api.Remark, error) {
 	if rs.hasEnded(r.ID) {
@@ -166,24 +104,6 @@ func (rs *remarks) answerRepeat(r api.Remark) (api.Remark, error) {
 
 	all := rs.Store.ListRemarks()
 	return all[slices.IndexFunc(all, func(first store.Remark) bool { return first.ID == r.ID })].Remark, nil
-}
-
-// expandNames replaces each domain among the names by its services, and each provider by the services whose mail
-// passes through it.
-func expandNames(ro *roster.Roster, names []string) (services []string) {
-	for _, name := range names {
-		found := roster.FindServices(ro.Services, name)
-		if found == nil {
-			found = []string{name} // it is refused by name
-		}
-
-		for _, service := range found {
-			if !slices.Contains(services, service) {
-				services = append(services, service)
-			}
-		}
-	}
-	return services
 }
 
 // publishRemark validates, signs, saves and sends a remark that was made at this coordinator.
@@ -222,8 +142,7 @@ func (rs *remarks) publishRemark(r api.Remark) error {
 	rs.Node.Log.Info("remark added",
 		"kind", r.Kind, "author", r.Author, "incident", r.Incident, "services", r.ServiceNames(), "until", r.Until)
 
-	rs.notifier.announceSilences(now)
-	wait.Signal(rs.notifier.drillAdded)
+	rs.changed(now)
 	return notSaved
 }
 
@@ -379,8 +298,7 @@ func (rs *remarks) receiveRemark(e wire.Envelope, raw []byte) (forward bool) {
 
 	rs.Store.Note(store.Change{Remark: &r})
 	if !r.Until.IsZero() || r.Kind == api.End {
-		rs.notifier.announceSilences(now)
-		wait.Signal(rs.notifier.drillAdded)
+		rs.changed(now)
 	}
 	return true
 }
@@ -435,49 +353,4 @@ func (rs *remarks) publishSaved() {
 			}
 		}
 	}
-}
-
-// listSilences returns all silences and maintenance windows. If a person ended one early, its
-// Until is that time. Of a weekly window, it returns the coming week and the last day, whose announcement
-// may be open.
-func (c *Config) listSilences() (out []store.Remark) {
-	all := c.Store.ListRemarks()
-	ended := findEnds(all)
-	for _, r := range all {
-		if end, ok := ended[r.ID]; ok && end.Before(r.Until) {
-			r.Until = end
-		}
-		if r.Kind == api.Maintenance || r.Kind == api.Silence {
-			out = append(out, r)
-		}
-	}
-
-	now := time.Now()
-	for _, planned := range c.Maintenance {
-		for _, w := range planned.Expand(now.AddDate(0, 0, -1), now.AddDate(0, 0, 7)) {
-			out = append(out, store.Remark{Remark: w.Remark()})
-		}
-	}
-	return out
-}
-
-// pendingSilences returns the silences and maintenance windows that are active or scheduled.
-func (c *Config) pendingSilences(now time.Time) (out []api.Remark) {
-	for _, r := range c.listSilences() {
-		if now.Before(r.Until) {
-			out = append(out, r.Remark)
-		}
-	}
-	return out
-}
-
-// areSilenced reports whether an active silence or maintenance covers each of the services.
-func (c *Config) areSilenced(now time.Time, services []string) bool {
-	silences := c.listSilences()
-	for _, service := range services {
-		if !slices.ContainsFunc(silences, func(r store.Remark) bool { return r.IsActive(now) && r.Covers(service) }) {
-			return false
-		}
-	}
-	return true
 }

@@ -1,7 +1,6 @@
 package coordinator
 
 import (
-	"cmp"
 	"encoding/json"
 	"slices"
 	"time"
@@ -10,7 +9,6 @@ import (
 	"mailquorum/coordinator/notify"
 	"mailquorum/coordinator/records/store"
 	"mailquorum/internal/api"
-	"mailquorum/internal/instant"
 	"mailquorum/internal/wording"
 )
 
@@ -195,38 +193,4 @@ func (nf *notifier) describeEndOfSilence(now time.Time, e notify.Event, r store.
 	e.IsBadNews = facts.Failing != nil || facts.Degraded != nil || facts.Untested != nil
 	e.SetText(facts.Ended())
 	return e
-}
-
-// withPauses adds to an incident's timeline when the silences and maintenance of its mail began and ended meanwhile.
-func (c *Config) withPauses(now time.Time, in api.Incident) api.Incident {
-	end := cmp.Or(in.Closed, now)
-	services := in.AllServices()
-	ends := map[string]api.Remark{}
-	for _, r := range slices.Backward(c.Store.ListRemarks()) { // the earliest end wins
-		if r.Kind == api.End {
-			ends[r.Of] = r.Remark
-		}
-	}
-
-	in.Timeline = slices.Clip(in.Timeline)
-	for _, r := range c.listSilences() {
-		from := instant.Max(r.From, in.Onset)
-		if from.After(end) || !from.Before(r.Until) || r.IsRetroactive() || !slices.ContainsFunc(services, r.Covers) {
-			continue
-		}
-
-		until := r.Until.In(c.Zone).Format("2 Jan 15:04 MST")
-		in.Timeline = append(in.Timeline,
-			api.Event{At: from, What: api.EventKind(r.Kind), By: r.Author, Text: wording.PauseEvent(r.Remark, until)})
-		if r.Until.After(end) {
-			continue
-		}
-
-		over := api.Event{At: r.Until, What: api.End, Text: "The " + r.Kind + " ran out."}
-		if by := ends[r.ID]; by.Made.Equal(r.Until) {
-			over.By, over.Text = by.Author, by.Author+" ended the "+r.Kind+"."
-		}
-		in.Timeline = append(in.Timeline, over)
-	}
-	return in
 }

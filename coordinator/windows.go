@@ -9,7 +9,6 @@ import (
 	"strings"
 	"time"
 
-	"mailquorum/coordinator/records/store"
 	"mailquorum/internal/api"
 	"mailquorum/internal/roster"
 )
@@ -110,25 +109,6 @@ func findExcused(ro *roster.Roster, names []string) (providers, forAll []string)
 	}
 	slices.Sort(providers)
 	return slices.Compact(providers), expandNames(ro, others)
-}
-
-// findEnds returns when people have ended windows, by ID. One that is withdrawn ends at its start.
-func findEnds(all []store.Remark) map[string]time.Time {
-	ends := map[string]time.Time{}
-	for _, r := range all {
-		if r.Kind != api.End {
-			continue
-		}
-
-		at := r.Made
-		if !r.At.IsZero() && r.At.Before(at) {
-			at = r.At
-		}
-		if other, ok := ends[r.Of]; !ok || at.Before(other) {
-			ends[r.Of] = at
-		}
-	}
-	return ends
 }
 
 // Maintenance returns the windows that count in a report, and those that are planned, oldest first. Of a weekly one it has

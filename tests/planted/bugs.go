@@ -190,7 +190,7 @@ var otherBugs = []bug{
 	},
 	{
 		name:     "wiring: a silence holds before its start",
-		file:     "internal/api/api.go",
+		file:     "internal/api/remark.go",
 		old:      `!now.Before(r.From) && `,
 		new:      ``,
 		packages: "./coordinator",
@@ -254,7 +254,7 @@ var otherBugs = []bug{
 	},
 	{
 		name:     "wiring: a coordinator decides before it has listened",
-		file:     "coordinator/decide.go",
+		file:     "coordinator/decider.go",
 		old:      `if !time.Now().Before(d.settled) {`,
 		new:      `if true {`,
 		packages: "./coordinator",
@@ -262,7 +262,7 @@ var otherBugs = []bug{
 	},
 	{
 		name:     "wiring: a blind coordinator sends a trigger",
-		file:     "coordinator/decide.go",
+		file:     "coordinator/decider_answers.go",
 		old:      `return !p.machine.Verdict(service).IsBlind()`,
 		new:      `return true`,
 		packages: "./coordinator",
@@ -270,7 +270,7 @@ var otherBugs = []bug{
 	},
 	{
 		name:     "wiring: the trigger of a closed incident is still true",
-		file:     "coordinator/decide.go",
+		file:     "coordinator/decider_answers.go",
 		old:      `action == store.Trigger && !in.Closed.IsZero()`,
 		new:      `false`,
 		packages: "./coordinator",
@@ -302,7 +302,7 @@ var otherBugs = []bug{
 	},
 	{
 		name:     "wiring: updates of the first alert go to the team of the second",
-		file:     "coordinator/notify.go",
+		file:     "coordinator/notifier.go",
 		old:      `== level && !slices.Contains(n.OnFurtherAlerts, s.Service)`,
 		new:      `== level`,
 		packages: "./coordinator",
@@ -326,7 +326,7 @@ var otherBugs = []bug{
 	},
 	{
 		name:     "wiring: a second alert is about all services",
-		file:     "coordinator/notify.go",
+		file:     "coordinator/notifier.go",
 		old:      `return n.Waking`,
 		new:      `return n.Services`,
 		packages: "./coordinator",

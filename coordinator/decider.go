@@ -10,22 +10,19 @@ import (
 	"time"
 
 	"mailquorum/coordinator/incident"
-	"mailquorum/coordinator/notify"
 	"mailquorum/coordinator/records/store"
 	"mailquorum/internal/api"
 	"mailquorum/internal/cluster/wire"
 	"mailquorum/internal/decision/verdict"
-	"mailquorum/internal/decision/vote"
 	"mailquorum/internal/instant"
 	"mailquorum/internal/roster"
-	"mailquorum/internal/wording"
 )
 
 // decider runs the incident machines. Only its loop changes them.
 type decider struct {
 	*Config
-	notifier *notifier
-	catchUp  func()                     // has the history copy the newest canaries; must not block
+	listeners
+
 	settled  time.Time                  // it only listens until then
 	reported chan struct{}              // capacity 1: a report has arrived
 	counters chan wire.IncidentCounters // of other coordinators
@@ -35,6 +32,13 @@ type decider struct {
 	mu        sync.Mutex
 	providers map[string]*provider // the keys never change
 	states    serviceStates
+}
+
+// listeners are all that the decider knows of the coordinator's other parts. None may block.
+type listeners struct {
+	jobsFor   func(incident.Transition) []store.Job // the notifications that are saved together with a transition
+	committed func()                                // there are new jobs in the outbox
+	catchUp   func()                                // has the history copy the newest canaries
 }
 
 // provider is the state of one provider.
@@ -220,7 +224,7 @@ func (d *decider) commitTransitions(transitions []incident.Transition, machine *
 	for i, n := range transitions {
 		before, _ := d.Store.Incident(api.IncidentID(n.Subject, n.Epoch))
 		in := d.incidentAfter(before, n)
-		change := store.Change{Incident: &in, Events: TimelineEvents(n), Jobs: d.notifier.transitionJobs(n)}
+		change := store.Change{Incident: &in, Events: TimelineEvents(n), Jobs: d.jobsFor(n)}
 		if i == len(transitions)-1 {
 			change.Machine = machine
 		}
@@ -236,7 +240,7 @@ func (d *decider) commitTransitions(transitions []incident.Transition, machine *
 		}
 	}
 
-	d.notifier.pipeline.Wake()
+	d.committed()
 	d.catchUp()
 }
 
@@ -317,92 +321,4 @@ func (d *decider) publishSaved() {
 			d.publishCounters(rec)
 		}
 	}
-}
-
-// The remaining methods answer other goroutines.
-
-func (d *decider) deliveryVerdict(s roster.Service) *verdict.Verdict {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	return d.providers[s.Provider].machine.Verdict(s.Name)
-}
-
-// skipAlert is incident.Machine.SkipAlert, in the loop.
-func (d *decider) skipAlert(alert api.AlertID) {
-	select {
-	case d.skipped <- alert:
-	default: // the next sweep repeats it
-	}
-}
-
-// checkAlert decides whether an action on one of an incident's alerts is still true. A delivery
-// incident's trigger needs a quorum of regions that can tell.
-func (d *decider) checkAlert(in api.Incident, action store.Action) notify.Need {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-
-	p := d.providers[in.Provider]
-	switch {
-	case action == store.Trigger && !in.Closed.IsZero():
-		return notify.Drop
-	case p == nil:
-		return notify.Send
-	case action == store.Trigger && in.Level == api.LevelBlind && !isStillBlind(p.machine, in):
-		return notify.Hold
-	case action == store.Resolve && in.Subject.Kind() == api.SubjectUnconfirmed && p.machine.HasUnconfirmedAlert():
-		return notify.Drop // the next alert has the same key
-	case !in.IsDelivery() || action == store.Resolve:
-		return notify.Send
-	}
-
-	canTell := func(service string) bool { return !p.machine.Verdict(service).IsBlind() }
-	if slices.ContainsFunc(d.Node.Roster.ServicesOf(in.Provider), canTell) {
-		return notify.Send
-	}
-	return notify.Hold
-}
-
-// selectDown returns those of some services that have an outage in a provider's open incident.
-func (d *decider) selectDown(provider string, services []string) (down []string) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-
-	for _, service := range services {
-		if p := d.providers[provider]; p != nil && p.machine.IsDown(service) {
-			down = append(down, service)
-		}
-	}
-	return down
-}
-
-// describeAlert is incident.Machine.Describe, for any provider.
-func (d *decider) describeAlert(
-	alert api.AlertID, services []string, onset time.Time,
-) (wording.Notification, vote.Table, bool) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-
-	if p := d.providers[alert.Subject.Provider()]; p != nil {
-		return p.machine.Describe(alert, services, onset)
-	}
-	return wording.Notification{}, vote.Table{}, false
-}
-
-// listBlindSpots is incident.Machine.ListBlindSpots, for all providers.
-func (d *decider) listBlindSpots() (spots []incident.BlindSpot) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-
-	for _, p := range d.providers {
-		spots = append(spots, p.machine.ListBlindSpots()...)
-	}
-	return spots
-}
-
-// isStillBlind reports whether the alert of a blind or unconfirmed incident is still true.
-func isStillBlind(m *incident.Machine, in api.Incident) bool {
-	if in.Subject.Kind() == api.SubjectUnconfirmed {
-		return slices.ContainsFunc(in.Services, m.IsUnconfirmed)
-	}
-	return slices.ContainsFunc(in.Services, m.IsBlind)
 }

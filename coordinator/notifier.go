@@ -3,21 +3,19 @@ package coordinator
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"maps"
-	"net/url"
 	"slices"
 	"strings"
 	"sync"
 	"time"
 
-	"mailquorum/coordinator/health"
 	"mailquorum/coordinator/incident"
 	"mailquorum/coordinator/notify"
 	"mailquorum/coordinator/records/store"
 	"mailquorum/coordinator/view"
 	"mailquorum/internal/api"
 	"mailquorum/internal/cluster/wire"
+	"mailquorum/internal/wait"
 	"mailquorum/internal/wording"
 )
 
@@ -80,20 +78,13 @@ func newNotifier(c *Coordinator) (nf *notifier, err error) {
 	return nf, err
 }
 
-// transitionAction returns the effect of a transition on its alert, or "" if it only extends the timeline.
-func transitionAction(n incident.Transition) store.Action {
-	switch n.Kind {
-	case incident.TransitionClosed:
-		return store.Resolve
-	case incident.TransitionImpact, incident.TransitionRecovering, incident.TransitionReopened:
-		if !n.IsCorrection {
-			return ""
-		}
-	}
-	if n.Early {
-		return ""
-	}
-	return store.Trigger
+// wake has the pipeline look at the outbox now.
+func (nf *notifier) wake() { nf.pipeline.Wake() }
+
+// announceRemarks acts on the silences and drills that have just begun or ended.
+func (nf *notifier) announceRemarks(now time.Time) {
+	nf.announceSilences(now)
+	wait.Signal(nf.drillAdded)
 }
 
 // transitionJobs returns the outbox rows for a transition, if any.
@@ -239,134 +230,6 @@ func degradedServices(n incident.Transition) []string {
 		return nil
 	}
 	return servicesAt(n, api.LevelDegraded)
-}
-
-// Links are optional URLs that notifications link to, besides the status page.
-type Links struct {
-	Runbook string // a copy of deploy/RUNBOOK.md; the section's anchor is appended
-	Grafana string // the dashboard; the service and the time range are appended
-	Trace   string // a trace viewer; TRACE is replaced with the trace ID
-}
-
-// runbookURL returns the runbook's section on a class of alerts, or "" if no address works from elsewhere.
-func (c *Config) runbookURL(class string) string {
-	anchor := "#" + strings.ReplaceAll(wording.RunbookSection(class), " ", "-")
-	switch {
-	case c.Links.Runbook != "":
-		return c.Links.Runbook + anchor
-	case c.URL != "":
-		return c.URL + "/runbook" + anchor
-	}
-	return ""
-}
-
-// runbookHint says where that section is, in words if there is no link.
-func (c *Config) runbookHint(class string) string {
-	return cmp.Or(c.runbookURL(class),
-		fmt.Sprintf("the section %q of the runbook, which the status page links to", wording.RunbookSection(class)))
-}
-
-// linkTarget is the trouble that some links are about.
-type linkTarget struct {
-	incident string // its ID; empty for a test alert
-	class    string
-	services []string
-	onset    time.Time
-	trace    string // the trace ID of a failed test message; optional
-}
-
-// buildLinks returns the links of a notification. The dashboard gets only a few services, so that it stays readable.
-func (nf *notifier) buildLinks(to linkTarget) (out []notify.Link) {
-	add := func(kind, text, href string) { out = append(out, notify.Link{Href: href, Text: text, Kind: kind}) }
-	if to.incident == "" {
-		out = notify.StatusLinks(nf.URL, "")
-	} else if nf.URL != "" {
-		add("status", "Incident and timeline", nf.URL+"/incidents/"+to.incident)
-	}
-
-	if href := nf.runbookURL(to.class); href != "" {
-		add("runbook", "Runbook", href)
-	}
-	if nf.Links.Grafana != "" {
-		from := to.onset.Add(-15 * time.Minute).UnixMilli()
-		query := url.Values{"var-service": to.services[:min(len(to.services), 3)], "from": {fmt.Sprint(from)}, "to": {"now"}}
-		separator := "?"
-		if strings.Contains(nf.Links.Grafana, "?") {
-			separator = "&"
-		}
-		add("dashboard", "Dashboard", nf.Links.Grafana+separator+query.Encode())
-	}
-	if nf.Links.Trace != "" && to.trace != "" {
-		add("trace", "Trace of a test message that failed", strings.ReplaceAll(nf.Links.Trace, "TRACE", to.trace))
-	}
-	return out
-}
-
-// checkNeeded answers the pipeline's third stage.
-func (nf *notifier) checkNeeded(e notify.Event) notify.Need {
-	if kind := e.Alert.Subject.Kind(); e.Class == notify.Silence || kind == api.SubjectTest || health.IsKind(kind) {
-		return notify.Send // its resolve supersedes its trigger
-	}
-	if e.Class == notify.KeepAlive || e.Action == store.Resolve && e.Incident == "" {
-		return notify.Send // it has no incident, or is an abandoned alert
-	}
-
-	in, ok := nf.Store.Incident(e.Incident)
-	if !ok {
-		return notify.Hold
-	}
-	if e.Action == store.Trigger && in.Closed.IsZero() && nf.mustWait(e, in) {
-		return notify.Hold
-	}
-
-	// The last mail may have arrived just before the close. Give the history a moment to count it.
-	isCounting := nf.History != nil && !in.Final && time.Since(e.At).Abs() < nf.Node.Timing.Rank/2
-	if e.Action == store.Resolve && isCounting {
-		return notify.Hold
-	}
-	return nf.decider.checkAlert(in, e.Action)
-}
-
-// mustWait reports whether a trigger of an open incident is held back. Each waits for the end of a silence. An outage's
-// alert also waits while mail flows, unless it says just that and can wake nobody (promise 3). The close drops what is
-// still waiting.
-func (nf *notifier) mustWait(e notify.Event, in api.Incident) bool {
-	services := e.Services
-	isAlerted := func(service string) bool { return !slices.Contains(e.Degraded, service) }
-	if e.Class == string(api.LevelOutage) && slices.ContainsFunc(services, isAlerted) && !(e.SeemsOver && e.IsQuietThere) {
-		services = nf.decider.selectDown(in.Provider, services)
-		if services == nil && e.IsOpenThere { // the update says that other mail fails now
-			services = nf.decider.selectDown(in.Provider, in.Services)
-		}
-	}
-
-	now := time.Now()
-	mustWait := nf.areSilenced(now, services) // also if there are none
-	if mustWait && len(services) > 0 {
-		nf.announceSilences(now) // it may have begun since the last refresh
-	}
-	return mustWait
-}
-
-// listBlindCauses implements notify.Config.Causes.
-func (nf *notifier) listBlindCauses() map[api.AlertID][]notify.Cause {
-	now := time.Now()
-	causes := map[api.AlertID][]notify.Cause{}
-	for _, s := range nf.decider.listBlindSpots() {
-		causes[s.Alert] = append(causes[s.Alert], notify.Cause{
-			What:        s.Cause,
-			Service:     s.Service,
-			Since:       s.Since,
-			Until:       s.Until,
-			Confirmed:   s.Confirmed,
-			Worked:      s.Worked,
-			Turn:        nf.Node.Roster.TurnOf(s.Service),
-			IsCurrent:   s.IsCurrent,
-			IsSilenced:  nf.areSilenced(now, []string{s.Service}),
-			WasSilenced: nf.areSilenced(now.Add(-nf.Node.Timing.Blind), []string{s.Service}),
-		})
-	}
-	return causes
 }
 
 // amend brings an event up to date as it is being sent: a trigger gets the present state, and a resolve what has become
