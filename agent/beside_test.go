@@ -60,7 +60,7 @@ const taskVariable = "MAILQUORUM_TASK"
 func TestTask(t *testing.T) {
 	in := os.Getenv(taskVariable)
 	if in == "" {
-		t.Skip("it is run by the benchmarks")
+		t.Skip("it is only the child process of the benchmarks")
 	}
 	var w task
 	if err := json.Unmarshal([]byte(in), &w); err != nil {

@@ -33,7 +33,7 @@ func (b *bubble) must(err error) {
 // TestStory plays the demo, and checks what it prints and what people were told.
 func TestStory(t *testing.T) {
 	if testing.Short() {
-		t.Skip("make cluster runs it")
+		t.Skip("it is too slow for -short: make cluster runs it")
 	}
 	testnet.ReadyDNS()
 	t.Parallel()
@@ -71,7 +71,7 @@ func TestStory(t *testing.T) {
 
 func TestStoryOfManyDomains(t *testing.T) {
 	if testing.Short() {
-		t.Skip("make cluster runs it")
+		t.Skip("it is too slow for -short: make cluster runs it")
 	}
 	testnet.ReadyDNS()
 	t.Parallel()

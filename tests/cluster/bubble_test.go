@@ -77,7 +77,7 @@ func inBubble(t *testing.T, file string, tale func(b *bubble)) {
 // skipIfShort leaves a test to make cluster. Each cluster takes seconds of CPU time.
 func skipIfShort(t *testing.T) {
 	if testing.Short() {
-		t.Skip("make cluster runs it")
+		t.Skip("it is too slow for -short: make cluster runs it")
 	}
 }
 

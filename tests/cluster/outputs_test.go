@@ -28,7 +28,7 @@ const heldID = "delivery/acme/1"
 // same about it: at one coordinator while it lasts, and at all of them afterwards.
 func TestAllOutputsAgree(t *testing.T) {
 	if testing.Short() {
-		t.Skip("make cluster runs it")
+		t.Skip("it is too slow for -short: make cluster runs it")
 	}
 	t.Parallel()
 	var views []view

@@ -36,7 +36,7 @@ var (
 // recordMetrics plays a tale, and scrapes all hosts meanwhile. It calls afterScrape after each round, unless it is nil.
 func recordMetrics(t *testing.T, file string, interval time.Duration, afterScrape, tale func(*bubble)) *prometheus {
 	if !*hasPrometheus {
-		t.Skip("make prometheus runs it")
+		t.Skip("it needs a real Prometheus: make prometheus runs it")
 	}
 	t.Parallel()
 

@@ -214,7 +214,7 @@ func (b *bubble) createDatabase() string {
 		b.Fatal("set MAILQUORUM_TEST_POSTGRES to the URL of a PostgreSQL user who may create databases")
 	}
 	if server == "" {
-		b.Skip("make postgres runs it")
+		b.Skip("it needs a PostgreSQL server: make postgres runs it")
 	}
 
 	name := "test_" + strings.ToLower(rand.Text())

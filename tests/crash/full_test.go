@@ -87,7 +87,7 @@ func (n *node) unjournaled(at string) bool {
 // everything, even across a reload.
 func TestFullDisk(t *testing.T) {
 	if !*full {
-		t.Skip("a part of make powercut")
+		t.Skip("it mounts and fills a file system: make powercut runs it")
 	}
 	f := prepareFleet(t, patientTiming)
 	small := []int{0, 1, 3, 4} // agents and coordinators 1 and 2

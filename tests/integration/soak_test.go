@@ -22,7 +22,7 @@ var soakFor = flag.Duration("soak", 0, "how long TestSoak kills nodes")
 // its outcome, and no journal is damaged.
 func TestSoak(t *testing.T) {
 	if *soakFor == 0 {
-		t.Skip("make soak")
+		t.Skip("it runs for long in real time: make soak runs it")
 	}
 	c := startCluster(startLab(t, "tenant"), partedFile, nil)
 

@@ -49,7 +49,7 @@ var rules = []rule{
 	{"sampling leaves a part of the reserve", "limits-hold",
 		"agent/pace/reserve.go", ">= spared*size", ">= 0"},
 	{"others send in place of a region", "others-stand-in",
-		"agent/pace/turns.go", "p.replaceTurn(now, st, result.Verdicts[st.service], plan)", ""},
+		"agent/pace/turns.go", "p.replaceTurn(now, st, v, plan)", ""},
 	{"a region's own trouble excuses its failures", "two-regions-offline",
 		"agent/observer/local.go", "l.hasControls = total > 0", "l.hasControls, passed = total > 0, total"},
 	{"an alert waits for alerts.for", "for-an-hour",

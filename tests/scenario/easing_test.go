@@ -17,7 +17,7 @@ var recovering = flag.Int("domains", 15, "how many domains recover in TestDomain
 
 func TestDomainsRecoverOverAnHour(t *testing.T) {
 	if testing.Short() {
-		t.Skip("make stories runs it")
+		t.Skip("it is too slow for -short: make stories runs it")
 	}
 
 	for name, fault := range map[string]string{"held": "from hold", "refused": "-to bounce 554 5.7.1"} {

@@ -12,7 +12,7 @@ import (
 // listTellings plays a story on the README's setup with one host, and returns when a ticket or an alert was opened.
 func listTellings(t *testing.T, text string) (times []time.Duration) {
 	if testing.Short() {
-		t.Skip("make stories runs it")
+		t.Skip("it is too slow for -short: make stories runs it")
 	}
 	s, err := Parse(t.Name(), "regions a\noutside 1\nage 24h\n"+text)
 	if err != nil {

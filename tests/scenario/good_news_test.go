@@ -49,7 +49,7 @@ func TestOnlyMailThatArrivesIsGoodNews(t *testing.T) {
 // The provider blocks the accounts of all domains at once, but each domain shows that only at its turn.
 func TestAccountsThatAreBlockedTogetherWakeOnce(t *testing.T) {
 	if testing.Short() {
-		t.Skip("make stories runs it")
+		t.Skip("it is too slow for -short: make stories runs it")
 	}
 	s, err := Parse(t.Name(), "regions a\noutside 1\ndomains 20\nworked\ncontent off\nuntil +3h\n"+
 		"+0m-+2h all:outbound bounce 550 5.1.8\nexpect 1 alerts\nexpect closed blind from +2h to +140m")

@@ -101,7 +101,7 @@ expect 2 alerts`)
 // skipIfShort leaves a test to make stories, where it runs beside the others.
 func skipIfShort(t *testing.T) {
 	if testing.Short() {
-		t.Skip("make stories runs it")
+		t.Skip("it is too slow for -short: make stories runs it")
 	}
 	t.Parallel()
 }

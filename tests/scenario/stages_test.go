@@ -155,7 +155,7 @@ func (f *groupFigures) addAlerts(r *Result, over time.Time) {
 // eachRow plays a row of a table with three seeds, or two for a large group, and logs its figures.
 func eachRow(t *testing.T, name string, domains int, play func(t *testing.T, seeds []uint64)) {
 	if !*stages {
-		t.Skip("make stages runs it")
+		t.Skip("it plays many seeds for each row: make stages runs it")
 	}
 	t.Run(fmt.Sprint(domains, "-", name), func(t *testing.T) {
 		t.Parallel()

@@ -8,7 +8,7 @@ import "testing"
 // does, while late mail and a small loss must not.
 func TestAPartialLossThatOnlyOneNetworkCanSee(t *testing.T) {
 	if testing.Short() {
-		t.Skip("make stories runs it")
+		t.Skip("it is too slow for -short: make stories runs it")
 	}
 	t.Parallel()
 

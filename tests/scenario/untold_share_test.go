@@ -16,7 +16,7 @@ import (
 // playTellings plays a story, and returns the tickets and alerts that were opened or updated after a time.
 func playTellings(t *testing.T, text string, seed uint64, after time.Duration) (s *Scenario, told []Said) {
 	if testing.Short() {
-		t.Skip("make stories runs it")
+		t.Skip("it is too slow for -short: make stories runs it")
 	}
 	s, err := Parse(t.Name(), "age 24h\n"+text)
 	if err != nil {

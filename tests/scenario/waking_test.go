@@ -14,7 +14,7 @@ import (
 // so each story is played twice.
 func TestASecondDomainStopsJustAfterTheAlert(t *testing.T) {
 	if testing.Short() {
-		t.Skip("make stories runs it")
+		t.Skip("it is too slow for -short: make stories runs it")
 	}
 
 	for name, c := range map[string]struct {

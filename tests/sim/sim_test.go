@@ -72,7 +72,7 @@ func TestDowntime(t *testing.T) {
 
 func TestAHealthyMonthIsQuietAndCheap(t *testing.T) {
 	if testing.Short() {
-		t.Skip("make stories runs it")
+		t.Skip("it is too slow for -short: make stories runs it")
 	}
 	y := Healthy("", 1, 30)
 	if y.Alerts > 0 || y.Tickets > 1 || y.PerDay("-inbound") > 900 || y.PerDay("") > 1500 {

@@ -56,7 +56,7 @@ func inFile(t testing.TB) *History {
 func newDatabase(t testing.TB) string {
 	t.Helper()
 	if postgres == "" {
-		t.Skip("MAILQUORUM_TEST_POSTGRES is not set")
+		t.Skip("it needs a PostgreSQL server in MAILQUORUM_TEST_POSTGRES")
 	}
 	name := "test_" + strings.ToLower(rand.Text())
 	admin, err := sql.Open("pgx", postgres)

@@ -14,7 +14,7 @@ import (
 func behindPooler(t *testing.T) string {
 	address := os.Getenv("MAILQUORUM_TEST_POOLER")
 	if address == "" {
-		t.Skip("MAILQUORUM_TEST_POOLER is not set")
+		t.Skip("it needs a connection pooler in MAILQUORUM_TEST_POOLER")
 	}
 	return address
 }

@@ -22,7 +22,7 @@ var yearFile = flag.String("year", "", "the `FILE` in which TestWriteAYear write
 // test messages a day, and keeps them for as long as a host does. It writes the rows itself, which is far quicker.
 func TestWriteAYear(t *testing.T) {
 	if *yearFile == "" {
-		t.Skip("it needs -year")
+		t.Skip("it only measures, and needs the file of -year")
 	}
 
 	h := openAt(t, *yearFile)
@@ -80,7 +80,7 @@ func writeDay(tx *sql.Tx, service string, start time.Time, age int) error {
 // BenchmarkRepairAYear fills an empty history from the file of TestWriteAYear.
 func BenchmarkRepairAYear(b *testing.B) {
 	if *yearFile == "" {
-		b.Skip("it needs -year")
+		b.Skip("it only measures, and needs the file of -year")
 	}
 
 	from, err := Open(*yearFile, nil)

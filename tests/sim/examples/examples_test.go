@@ -95,7 +95,7 @@ func TestTheGatewayOwesACredit(t *testing.T) {
 // TestAHealthyMonthHasNoUnknownMinute plays a whole February at the default pace and limits, and evaluates its SLA.
 func TestAHealthyMonthHasNoUnknownMinute(t *testing.T) {
 	if testing.Short() {
-		t.Skip("make cluster runs it")
+		t.Skip("it is too slow for -short: make cluster runs it")
 	}
 	s, err := scenario.Parse("february", "regions eu us ap\noutside 2\ndomain example.com mimecast google\nday 2027-01-31\nbegin 23:00\nuntil +674h\n")
 	if err != nil {
