@@ -4,7 +4,7 @@
 # `make release-check` runs these.
 RELEASE_CHECKS = demo cluster race-all exim postgres prometheus oauth partitions truth-table timing resolvers turns stages filters imap-proxy postgrey powershell packaging vulnerabilities browser crash powercut soak search fuzz planted sim
 
-.PHONY: $(RELEASE_CHECKS) healthy-month bench bench-crowd bench-mesh bench-real mutants examples
+.PHONY: $(RELEASE_CHECKS) healthy-month bench bench-idle bench-healthy bench-busy bench-parts bench-crowd bench-mesh bench-real mutants examples
 
 # These tests on real servers belong to the suites below, and `make integration` leaves them out.
 EXIM = TestOutcomesExim
@@ -122,19 +122,36 @@ CUTS ?= 1000
 powercut: ## check the journals after CUTS (1000) simulated power cuts, and fill the nodes' disks (Linux and root, for mounts); SEED=N repeats a run
 	$(GO) test -count=1 -timeout 0 -v -run '^(TestPowerCut|TestFullDisk)$$' ./tests/crash -cuts $(CUTS) -seed $(or $(SEED),0) -full
 
-bench: ## print the cost of 100 domains and of their pages, compare hosts with a past to those of the last release, and time each part (Linux; two hours and 10 GB of disk)
+DOMAINS ?= 500
+HEALTHY ?= 15m
+COSTS = $(GO) test -run '^$$' -timeout 0 -benchtime 1x ./tests/integration -domains $(DOMAINS) -span $(HEALTHY) -bench
+# The healthy hosts mostly wait, so the other benchmarks run meanwhile.
+bench: ## print what monitors of up to DOMAINS (500) cost, as in docs/measurements.md, with HEALTHY (15m) hosts beside those of the last release (Linux, and root to count writes; about 40 minutes and 5 GB of disk)
+	$(MAKE) -j3 --output-sync --no-print-directory bench-idle bench-healthy bench-busy
+
+bench-idle:
+	$(COSTS) '^BenchmarkAgedHosts$$/^hosts=1'
+
+bench-healthy:
+	$(COSTS) '^BenchmarkAgedHosts$$/^hosts=3'
+
+bench-busy:
+	$(GO) test -count=1 -v -run '^TestCostOfPruning$$' ./coordinator/records/history -domains $$(($(DOMAINS) < 100 ? $(DOMAINS) : 100))
+	$(COSTS) '^Benchmark(HostWithAYear|PeakMemory)$$'
+
+bench-parts: ## print the cost of 100 domains in virtual time, and time each part (an hour)
 	$(GO) test -count=1 -timeout 0 -v -run '^TestCost$$' ./tests/cluster -cost 100
 	$(GO) test -count=1 -timeout 0 -v -run '^TestCostOfPages$$' ./tests/cluster -cost 100
 	$(GO) test -count=1 -timeout 0 -v -run '^TestCostOfMetrics$$' ./tests/cluster -cost 100
-	$(GO) test -run '^$$' -timeout 0 -bench . -benchmem ./...
+	$(GO) test -run '^$$' -timeout 0 -bench . -benchmem -skip '^Benchmark(AgedHosts|HostWithAYear|PeakMemory)$$' ./...
 
-NODES ?= 10,50,100
+NODES ?= 10
 ROUTES ?= 10,100
 LOSS ?= 0,20
 SPAN ?= 10s
-bench-mesh: ## measure the speed and cost of spreading reports among NODES with ROUTES and LOSS (%); writes docs/mesh.md (two minutes of CPU)
-	$(GO) test -run TestScale -timeout 0 -v ./internal/cluster/mesh/ -mesh.doc $(CURDIR)/docs/mesh.md -mesh.nodes $(NODES) -mesh.routes $(ROUTES) -mesh.loss $(LOSS) -mesh.span $(SPAN)
-	$(GO) test -run TestViews -timeout 0 -v ./internal/cluster/mesh/ -mesh.doc $(CURDIR)/docs/mesh.md -mesh.views 10,30 -mesh.watch 10m
+bench-mesh: ## measure the speed and cost of spreading reports among NODES with ROUTES and LOSS (%), into docs/measurements.md
+	$(GO) test -run TestScale -timeout 0 -v ./internal/cluster/mesh/ -mesh.doc $(CURDIR)/docs/measurements.md -mesh.nodes $(NODES) -mesh.routes $(ROUTES) -mesh.loss $(LOSS) -mesh.span $(SPAN)
+	$(GO) test -run TestViews -timeout 0 -v ./internal/cluster/mesh/ -mesh.doc $(CURDIR)/docs/measurements.md -mesh.views $(NODES) -mesh.watch 10m
 
 VIEWERS ?= 5000
 bench-crowd: integration-install ## have VIEWERS (5000) watch the public view through nginx, and 20 the status page, while an outage is alerted (Debian and root)

@@ -15,7 +15,7 @@ import (
 // TestCost it is a benchmark that needs virtual time, and it does not fail if a figure misses its aim.
 func TestCostOfPages(t *testing.T) {
 	if *costDomains == 0 {
-		t.Skip("make bench runs it")
+		t.Skip("make bench-parts runs it")
 	}
 
 	inWorld(t, CustomersFile(*costDomains), func(b *bubble) {
@@ -45,7 +45,7 @@ func TestCostOfPages(t *testing.T) {
 // of history. A scrape has them read every 14 minutes.
 func TestCostOfMetrics(t *testing.T) {
 	if *costDomains == 0 {
-		t.Skip("make bench runs it")
+		t.Skip("make bench-parts runs it")
 	}
 
 	inWorld(t, CustomersFile(*costDomains), func(b *bubble) {

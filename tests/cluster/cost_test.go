@@ -37,13 +37,13 @@ const (
 	canaryDays = 100              // the default of history.keep
 )
 
-// TestCost prints the figures of 100 domains in docs/measurements.md. It would be a benchmark, but those
+// TestCost prints what 100 domains cost. It would be a benchmark, but those
 // cannot run in virtual time. It fails if it cannot measure, but not if a figure misses its aim.
 //
 // The three nodes and the mail servers share the process, and each node is charged a third of all.
 func TestCost(t *testing.T) {
 	if *costDomains == 0 {
-		t.Skip("make bench runs it")
+		t.Skip("make bench-parts runs it")
 	}
 	defer debug.SetGCPercent(debug.SetGCPercent(100))
 

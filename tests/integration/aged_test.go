@@ -27,37 +27,51 @@ import (
 )
 
 var (
-	healthySpan = flag.Duration("span", 10*time.Minute, "for how long BenchmarkAgedHosts measures healthy hosts")
+	healthySpan = flag.Duration("span", 15*time.Minute, "for how long BenchmarkAgedHosts measures healthy hosts")
+	mostDomains = flag.Int("domains", 500, "how many domains the largest monitors of the benchmarks have")
 	oldProgram  = flag.String("old", "", "the program with which BenchmarkAgedHosts compares; default: the last release")
-	newProgram  = flag.String("new", "", "the program that BenchmarkAgedHosts measures; default: this source")
+	newProgram  = flag.String("new", "", "the program that the benchmarks measure; default: this source")
 )
 
 // agedCase is a monitor that has been running for some days.
 type agedCase struct{ regions, domains, days int }
 
-// BenchmarkAgedHosts prints what a host with a past pays while mail is healthy, and for a reload. It runs two monitors
-// side by side, one with the last release and one with this source, so the ratios hold on a noisy machine too. The hosts
+// BenchmarkAgedHosts prints what a host with a past pays while mail is healthy, for a new title and for a reload. It
+// runs two monitors side by side, one with the last release and one with this source, so the ratios hold on a noisy machine too. The hosts
 // are real processes with both jobs and the default timing.
 //
-// The databases are in the directory for temporary files, and need up to 10 GB. Only root can give each monitor a disk
+// The databases are in the directory for temporary files, and need up to 2 GB. Only root can give each monitor a disk
 // of its own, which it takes to count the writes.
 func BenchmarkAgedHosts(b *testing.B) {
 	if *oldProgram == "" {
 		*oldProgram = filepath.Join(b.TempDir(), "mailquorum")
 		mustRun(b, exec.Command("go", "-C", checkOutLastRelease(b), "build", "-o", *oldProgram))
 	}
-	if *newProgram == "" {
-		*newProgram = build(b, b.TempDir())
-	}
+	buildNewProgram(b)
 
-	for _, c := range []agedCase{{1, 1, 30}, {3, 1, 30}, {3, 100, 30}, {3, 500, 1}} {
+	for _, c := range []agedCase{{1, 1, 30}, {3, min(100, *mostDomains), 2}} {
 		b.Run(fmt.Sprintf("hosts=%d,domains=%d,days=%d", c.regions, c.domains, c.days), func(b *testing.B) {
 			if isOnIsland() {
 				compareMonitors(b, c)
 			} else {
-				runOnIsland(b, "-span", healthySpan.String(), "-old", *oldProgram, "-new", *newProgram)
+				runOnIsland(b, listFlags()...)
 			}
 		})
+	}
+}
+
+func buildNewProgram(b *testing.B) {
+	if *newProgram == "" {
+		*newProgram = build(b, b.TempDir())
+		b.Cleanup(func() { *newProgram = "" })
+	}
+}
+
+// listFlags returns the flags that the copy on the island needs.
+func listFlags() []string {
+	return []string{
+		"-span", healthySpan.String(), "-domains", fmt.Sprint(*mostDomains), "-old", *oldProgram, "-new", *newProgram,
+		fmt.Sprint("-test.short=", testing.Short()),
 	}
 }
 
@@ -76,7 +90,9 @@ func compareMonitors(b *testing.B, c agedCase) {
 	for _, h := range slices.Concat(old.hosts, current.hosts) {
 		noError(b, h.start())
 	}
-	time.Sleep(2*time.Minute + time.Duration(c.domains)*time.Second) // the start is over, even on a small machine
+
+	// The start is over, and with 100 domains the write-ahead logs have stopped growing, which costs more writes.
+	time.Sleep(2*time.Minute + time.Duration(c.domains)*5*time.Second)
 
 	monitors := []*islandMonitor{old, current}
 	from := time.Now()
@@ -86,7 +102,7 @@ func compareMonitors(b *testing.B, c agedCase) {
 	load, _, _ := strings.Cut(getFile(b, "/proc/loadavg"), " ")
 
 	for i, m := range monitors {
-		columns[i] = append(columns[i], m.measureReload(b)...)
+		columns[i] = slices.Concat(columns[i], m.measureNewTitle(b), m.measureReload(b))
 		m.stop()
 		arrived := m.countArrivals(b, from, from.Add(*healthySpan))
 		columns[i] = append(columns[i], figure{"test messages of all hosts while measuring", arrived})
@@ -121,6 +137,7 @@ type usage struct {
 	wakeUps       float64 // voluntary context switches of all threads
 	written, sent float64 // bytes, to the device and to the other hosts
 	memory        float64 // resident bytes, without the pages of the program's file
+	resident      float64 // with those
 }
 
 func (m *islandMonitor) readUsage(b *testing.B) usage {
@@ -130,6 +147,7 @@ func (m *islandMonitor) readUsage(b *testing.B) usage {
 		u.cpu += h.cpu(b).Seconds() / n
 		u.wakeUps += h.sumField(b, "task/*/status", "voluntary_ctxt_switches") / n
 		u.memory += h.sumField(b, "status", "RssAnon") * 1024 / n
+		u.resident += h.sumField(b, "status", "VmRSS") * 1024 / n
 	}
 
 	if m.diskStats != "" {
@@ -147,13 +165,48 @@ func (m *islandMonitor) describeHealth(b *testing.B, before usage) []figure {
 	seconds := after.at.Sub(before.at).Seconds()
 	days := seconds / 86400
 	return []figure{
-		{"healthy: CPU, % of a core", 100 * (after.cpu - before.cpu) / seconds},
+		{"healthy: CPU-seconds a day", (after.cpu - before.cpu) / days},
 		{"CPU-seconds a day", (after.cpu - before.cpu) / days},
 		{"wake-ups a second", (after.wakeUps - before.wakeUps) / seconds},
 		{"written to the device, MB a day", (after.written - before.written) / 1e6 / days},
 		{"sent to the other hosts, MB a day", (after.sent - before.sent) / 1e6 / days},
 		{"private memory, MB", after.memory / 1e6},
+		{"resident memory, MB", after.resident / 1e6},
 	}
+}
+
+// measureNewTitle gives a domain a title, and applies that.
+func (m *islandMonitor) measureNewTitle(b *testing.B) []figure {
+	file := filepath.Join(m.dir, config.FileName)
+	text := strings.Replace(getFile(b, file), "{account: c1,", "{title: Harbour Dental, account: c1,", 1)
+	noError(b, os.WriteFile(file, []byte(text), 0o600))
+
+	before := m.readUsage(b)
+	own := m.run(b, "apply", "--wait", "5m")
+	after := m.readUsage(b)
+	time.Sleep(time.Minute)
+	return []figure{
+		{"apply of a new title: seconds", after.at.Sub(before.at).Seconds()},
+		{"its own CPU-seconds", own.Seconds()},
+		{"a host's CPU-seconds meanwhile", after.cpu - before.cpu},
+	}
+}
+
+// run runs a command beside the monitor's file, and returns its CPU time.
+func (m *islandMonitor) run(b *testing.B, args ...string) time.Duration {
+	cmd := m.command(args...)
+	mustRun(b, cmd)
+	return cpuOf(cmd)
+}
+
+func (m *islandMonitor) command(args ...string) *exec.Cmd {
+	cmd := exec.Command(m.program, args...)
+	cmd.Dir, cmd.Env = m.dir, append(os.Environ(), "MAILQUORUM_CONFIG="+filepath.Join(m.dir, config.FileName))
+	return cmd
+}
+
+func cpuOf(ended *exec.Cmd) time.Duration {
+	return ended.ProcessState.UserTime() + ended.ProcessState.SystemTime()
 }
 
 // measureReload reloads the hosts one after the other, so that each has a core to itself, as real hosts do. Until its
@@ -240,6 +293,7 @@ func (m *islandMonitor) readJournals(b *testing.B, from, before time.Time, f fun
 type islandMonitor struct {
 	agedCase
 	name      string // of its accounts: see startIsland
+	program   string
 	subnet    int
 	dir       string
 	diskStats string // the file with the counters of its disk; empty if it has no disk of its own
@@ -249,18 +303,13 @@ type islandMonitor struct {
 
 // startMonitor sets a monitor up as people do.
 func startMonitor(b *testing.B, c agedCase, name string, subnet int, program string) *islandMonitor {
-	m := &islandMonitor{agedCase: c, name: name, subnet: subnet, dir: b.TempDir()}
+	m := &islandMonitor{agedCase: c, name: name, program: program, subnet: subnet, dir: b.TempDir()}
 	m.mountDisk(b)
 	m.writeFiles(b)
-	run := func(args ...string) {
-		cmd := exec.Command(program, args...)
-		cmd.Dir = m.dir
-		mustRun(b, cmd)
-	}
 
 	isAlone := c.regions == 1
 	if !isAlone {
-		run("region", "add", "--force")
+		m.run(b, "region", "add", "--force")
 	}
 	logs := b.TempDir()
 	for i := range c.regions {
@@ -270,7 +319,7 @@ func startMonitor(b *testing.B, c agedCase, name string, subnet int, program str
 		if isAlone {
 			d.args = append(d.args, "--region", region)
 		} else {
-			run("join", "--config", m.configFile(i), region+".join")
+			m.run(b, "join", "--config", m.configFile(i), region+".join")
 			m.peers.forward(b, m.address(i, 7946), m.address(i, 7947))
 		}
 
@@ -279,7 +328,7 @@ func startMonitor(b *testing.B, c agedCase, name string, subnet int, program str
 		m.hosts = append(m.hosts, &lone{daemon: d, http: m.address(i, 9310)})
 	}
 	if !isAlone {
-		run("apply", "--wait", "5m")
+		m.run(b, "apply", "--wait", "5m")
 	}
 	return m
 }

@@ -34,7 +34,7 @@ func runOnIsland(b *testing.B, flags ...string) {
 	b.ReportMetric(0, "ns/op")
 	only := "^" + strings.ReplaceAll(b.Name(), "/", "$/^") + "$"
 	cmd := exec.Command(os.Args[0], append(flags, "-test.run=^$", "-test.benchtime=1x", "-test.bench="+only)...)
-	cmd.Env = append(os.Environ(), "MAILQUORUM_TEST_ISLAND=1", "NO_PROXY=*")
+	cmd.Env = append(os.Environ(), "MAILQUORUM_TEST_ISLAND=1", "NO_PROXY=*", "GOGC=", "GOMEMLIMIT=") // the defaults
 	cmd.SysProcAttr = &syscall.SysProcAttr{Unshareflags: syscall.CLONE_NEWNET | syscall.CLONE_NEWNS, Pdeathsig: syscall.SIGKILL}
 	if os.Geteuid() != 0 {
 		cmd.SysProcAttr = &syscall.SysProcAttr{

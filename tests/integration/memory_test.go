@@ -4,7 +4,6 @@ package integration
 
 import (
 	"context"
-	"flag"
 	"fmt"
 	"io"
 	"net"
@@ -21,58 +20,69 @@ import (
 	"mailquorum/tests/fake/mailsim"
 )
 
-var (
-	peakDomains = flag.Int("domains", 500, "how many domains BenchmarkPeakMemory monitors")
-	peakDays    = flag.Int("days", 7, "how many days of history BenchmarkPeakMemory generates")
-)
-
 // BenchmarkPeakMemory prints the memory of a host with a past while the gateway holds all mail and people look at its
 // pages. It fails if that leaves less than a third of the unit's MemoryMax. The three hosts are real processes with both
-// jobs and the default timing.
+// jobs and the default timing. The second gets the same requests as the first, but has no soft memory limit.
 func BenchmarkPeakMemory(b *testing.B) {
+	buildNewProgram(b)
 	if !isOnIsland() {
-		runOnIsland(b, "-new", build(b, b.TempDir()), "-domains", fmt.Sprint(*peakDomains), "-days", fmt.Sprint(*peakDays))
+		runOnIsland(b, listFlags()...)
 		return
 	}
 
-	c := agedCase{regions: 3, domains: *peakDomains, days: *peakDays}
+	c := agedCase{regions: 3, domains: *mostDomains, days: 1}
 	gateway := startIsland(b, c.domains, "new")
 	began := time.Now()
 	m := startMonitor(b, c, "new", 1, *newProgram)
-	time.Sleep(time.Minute) // until some test messages of each kind have arrived
+	time.Sleep(30 * time.Second) // until some test messages of each kind have arrived
 	m.stop()
 	m.takePast(b, writePast(b, m, began, c.days))
+
+	viewed := m.hosts[:2]
+	viewed[1].env = []string{"GOMEMLIMIT=off"}
 	for _, h := range m.hosts {
 		noError(b, h.start())
 	}
 
-	viewed, other := m.hosts[0], m.hosts[1]
-	fmt.Printf("| peak of private memory with %d domains and %d days, MB | the viewed host | another |\n|---|---|---|\n", c.domains, c.days)
+	fmt.Printf("| %d domains | peak of private memory, MB | CPU-seconds | without the soft limit: MB | CPU-seconds |\n|---|---|---|---|---|\n", c.domains)
 	limit := readMemoryMax(b)
+	used := map[*lone]time.Duration{}
 	measure := func(phase string, length time.Duration) {
 		time.Sleep(length)
-		peak := viewed.takePeakMemory(b)
-		fmt.Printf("| %s | %.0f | %.0f |\n", phase, peak/1e6, other.takePeakMemory(b)/1e6)
-		if peak > limit*2/3 {
-			b.Errorf("%s: the host takes %.0f of the %.0f MB that the unit allows", phase, peak/1e6, limit/1e6)
+		fmt.Printf("| %s |", phase)
+		for _, h := range viewed {
+			peak, cpu := h.takePeakMemory(b), h.cpu(b)
+			fmt.Printf(" %.0f | %.0f |", peak/1e6, (cpu - used[h]).Seconds())
+			used[h] = cpu
+			if peak > limit*2/3 {
+				b.Errorf("%s: %s takes %.0f of the %.0f MB that the unit allows", phase, h.name, peak/1e6, limit/1e6)
+			}
 		}
+		fmt.Println()
 	}
-	measure("the start", 3*time.Minute)
-	measure("healthy mail", time.Minute)
+	measure("the start", 90*time.Second)
 
-	leave := keepBusy(b, 10*time.Millisecond, func(n int) { askAndHangUp(viewed.http, 1+n%c.domains, 1+n/c.domains%12) })
-	measure("a stranger asks for public reports, and hangs up", time.Minute)
+	leave := keepBusy(b, 10*time.Millisecond, func(n int) {
+		for _, h := range viewed {
+			askAndHangUp(h.http, 1+n%c.domains, 1+n/c.domains%12)
+		}
+	})
+	measure("a stranger asks for public reports, and hangs up", 20*time.Second)
 	leave()
 
 	gateway.Set(mailsim.Hold)
-	measure("an outage", 3*time.Minute)
+	measure("an outage", 2*time.Minute)
 
-	startViewers(b, viewed.http, c.domains)
-	measure("with viewers", 3*time.Minute)
-	viewed.signal(syscall.SIGHUP)
-	measure("and a reload", 2*time.Minute)
+	for _, h := range viewed {
+		startViewers(b, h.http, c.domains)
+	}
+	measure("with 14 viewers", 90*time.Second)
+	for _, h := range viewed {
+		h.signal(syscall.SIGHUP)
+	}
+	measure("and a reload", time.Minute)
 	gateway.Release()
-	measure("the backlog arrives", time.Minute)
+	measure("and the backlog", time.Minute)
 }
 
 // startViewers has a viewer refresh each of the pages until the benchmark ends. It fails if no outage is open, or if a

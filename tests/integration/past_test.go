@@ -3,6 +3,7 @@
 package integration
 
 import (
+	"crypto/rand"
 	"database/sql"
 	"log/slog"
 	"os"
@@ -103,7 +104,8 @@ func copyCanary(c probes.Canary, sent time.Time) probes.Canary {
 	for _, t := range []*time.Time{&c.Sent, &c.Accepted, &c.Seen, &c.Resolved} {
 		*t = t.Add(shift)
 	}
-	c.ID, c.Confirm, c.IsSetup = probes.NewID(), false, false
+	rand.Read(c.ID[:]) // new ones would all have the present minute
+	c.Confirm, c.IsSetup = false, false
 	return c
 }
 
@@ -135,6 +137,10 @@ func (m *islandMonitor) takePast(b *testing.B, past string) {
 		for from, to := range map[string]string{"history.db": "history.db", h.name: mqdaemon.JournalFile} {
 			noError(b, os.RemoveAll(host.StatePath(to+"-wal")))
 			mustRun(b, exec.Command("cp", filepath.Join(past, from), host.StatePath(to)))
+		}
+		if len(m.hosts) == 1 {
+			noError(b, os.RemoveAll(host.StatePath(mqdaemon.SpareFile+"-wal")))
+			mustRun(b, exec.Command("cp", filepath.Join(past, "history.db"), host.StatePath(mqdaemon.SpareFile)))
 		}
 	}
 

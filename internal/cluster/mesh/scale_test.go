@@ -221,7 +221,7 @@ func held() int {
 
 // TestScale measures how reports spread over lines of 50 ms, in virtual time: until a
 // node has one, until the last has it, and what that costs. `make bench-mesh` writes
-// docs/mesh.md with it.
+// its tables in docs/measurements.md.
 func TestScale(t *testing.T) {
 	for _, n := range numbers(t, *nodesFlag) {
 		synctest.Test(t, func(t *testing.T) {
