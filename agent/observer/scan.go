@@ -129,8 +129,8 @@ func (o *Observer) scanID(route Route, began time.Time) uint64 {
 // ScansDue returns the routes whose mailbox should be scanned now, because a canary there may have become overdue or
 // late. It also returns when to ask again, or zero.
 func (o *Observer) ScansDue(now time.Time) (due []Route, next time.Time) {
-	for _, route := range o.order {
-		r := o.routes[route]
+	for i, r := range o.states {
+		route := o.order[i]
 		if len(r.awaited) == 0 || !r.unreadableSince.IsZero() {
 			continue
 		}
