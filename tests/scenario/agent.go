@@ -264,7 +264,7 @@ func (a *agent) newFlight(r *route, isFollowUp bool, fate fate) *flight {
 	if r.ID.Mailbox > 0 {
 		f.Mailbox = a.config.Mailboxes[r.Mailbox].Name
 	}
-	binary.LittleEndian.PutUint64(f.ID[:], w.canaries) // a fresh address is named after its first bytes
+	binary.LittleEndian.PutUint64(f.ID[:], w.canaries)
 	f.Canary = a.region.PrepareCanary(pace.Due{Route: r.ID, IsFollowUp: isFollowUp}, f.Canary)
 	return f
 }
