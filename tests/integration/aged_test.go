@@ -166,7 +166,6 @@ func (m *islandMonitor) describeHealth(b *testing.B, before usage) []figure {
 	days := seconds / 86400
 	return []figure{
 		{"healthy: CPU-seconds a day", (after.cpu - before.cpu) / days},
-		{"CPU-seconds a day", (after.cpu - before.cpu) / days},
 		{"wake-ups a second", (after.wakeUps - before.wakeUps) / seconds},
 		{"written to the device, MB a day", (after.written - before.written) / 1e6 / days},
 		{"sent to the other hosts, MB a day", (after.sent - before.sent) / 1e6 / days},
