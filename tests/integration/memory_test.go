@@ -71,10 +71,11 @@ func BenchmarkPeakMemory(b *testing.B) {
 	leave()
 
 	gateway.Set(mailsim.Hold)
-	measure("an outage", 2*time.Minute)
+	incident := awaitOutage(b, viewed[0].http)
+	measure("an outage, until it is declared", 0)
 
 	for _, h := range viewed {
-		startViewers(b, h.http, c.domains)
+		startViewers(b, h.http, incident, c.domains)
 	}
 	measure("with 14 viewers", 90*time.Second)
 	for _, h := range viewed {
@@ -85,16 +86,20 @@ func BenchmarkPeakMemory(b *testing.B) {
 	measure("and the backlog", time.Minute)
 }
 
-// startViewers has a viewer refresh each of the pages until the benchmark ends. It fails if no outage is open, or if a
-// page never comes.
-func startViewers(b *testing.B, address string, domains int) {
-	incidents, err := client{}.get(address, "/api/v1/incidents")
-	noError(b, err)
-	incident := regexp.MustCompile(`delivery/[^/"]+/\d+`).FindString(incidents)
-	if incident == "" {
-		b.Fatalf("no outage was detected: %.2000s", incidents)
+// awaitOutage returns the ID of the first outage.
+func awaitOutage(b *testing.B, address string) string {
+	for end := time.Now().Add(15 * time.Minute); time.Now().Before(end); time.Sleep(5 * time.Second) {
+		incidents, _ := client{}.get(address, "/api/v1/incidents") // a busy host answers the next time
+		if id := regexp.MustCompile(`delivery/[^/"]+/\d+`).FindString(incidents); id != "" {
+			return id
+		}
 	}
+	b.Fatal("no outage was detected")
+	return ""
+}
 
+// startViewers has a viewer refresh each of the pages until the benchmark ends. It fails if a page never comes.
+func startViewers(b *testing.B, address, incident string, domains int) {
 	browser := http.Client{Timeout: time.Minute}
 	for _, path := range []string{
 		"/", "/", "/", "/?period=7d", "/?period=90d", "/?domain=DOMAIN", "/?domain=DOMAIN&period=90d",
