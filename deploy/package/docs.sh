@@ -6,7 +6,7 @@ share=$(realpath -m "$1")
 doc=$share/doc/mailquorum
 cd "$(dirname "$0")/../.."
 
-for_developers='decision|dependencies|design|measurements|mesh'
+for_developers='decision|dependencies|design|measurements'
 mapfile -t pages < <(printf '%s\n' docs/*.md | grep -Ev "^docs/($for_developers)\.md")
 install -Dm644 -t "$doc" deploy/RUNBOOK.md "${pages[@]}" coordinator/web/openapi.json
 install -Dm644 deploy/README.md "$doc/packages.md"
