@@ -19,7 +19,12 @@ func (f *followUps) addSeries(d Doubt) {
 
 // findWaiting returns the regions that have sent enough canaries to show a stop since the last arrival in any region,
 // with one on each route. Unless mail is blocked, some canary must not have failed yet. Otherwise they were too few.
+// Nobody waits for content canaries, since each takes ten minutes to fail.
 func (s *scope) findWaiting() (waiting Set) {
+	if s.isContent {
+		return 0
+	}
+
 	var arrival time.Time
 	for _, region := range s.voters.Members() {
 		if all := s.regions[region].arrivals; len(all) > 0 && all[len(all)-1].Known.After(arrival) {
