@@ -122,6 +122,7 @@ func playOutage(t *testing.T, regions ...string) {
 		}
 		c.provider.Set(mailsim.Hold)
 		waitFor("alert", func() bool { return len(c.pager.Incidents()) > 0 })
+		time.Sleep(time.Minute) // so that each region has had a turn in the outage
 		c.provider.Set(mailsim.Normal)
 		c.provider.Release()
 		waitFor("resolve", func() bool { return !c.pager.Incidents()[0].Resolved.IsZero() })
