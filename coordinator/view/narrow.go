@@ -87,6 +87,9 @@ func (r Reader) narrow(in api.Incident) api.Incident {
 	if slices.ContainsFunc(own.Suspicions, hasStopped) || !isShared {
 		own.Stopped = in.Stopped
 	}
+	if isShared && len(in.Inferred) == 0 { // otherwise it may share a relapse in which it was not tested
+		dropOthersRelapses(&own)
+	}
 	if isShared {
 		sumUpServices(&own)
 		closeAtDeparture(&own)
@@ -206,6 +209,33 @@ func narrowTimeline(all []api.Event, isShared bool) (own []api.Event) {
 		}
 	}
 	return own
+}
+
+// dropOthersRelapses takes out of one domain's part of an incident each relapse in which its own mail had no trouble,
+// and the recovery after that.
+func dropOthersRelapses(in *api.Incident) {
+	isRecovery := func(e api.Event) bool { return e.What == api.EventRecovering }
+	all, isOthers := in.Timeline, false
+	var recovered time.Time // the reader's own mail
+
+	in.Timeline = nil
+	for i, e := range all {
+		if e.What == api.EventReopened && len(in.Suspicions) > 0 {
+			end := slices.IndexFunc(all[i:], isRecovery)
+			isOthers = !slices.ContainsFunc(in.Suspicions, func(d api.Suspicion) bool {
+				return (d.To.IsZero() || d.To.After(recovered)) && (end < 0 || d.From.Before(all[i+end].At))
+			})
+		}
+		if isOthers && (e.What == api.EventReopened || isRecovery(e)) {
+			continue
+		}
+		if in.Timeline = append(in.Timeline, e); isRecovery(e) {
+			recovered = e.At
+		}
+	}
+	if isOthers && !recovered.IsZero() {
+		in.Recovering = recovered
+	}
 }
 
 // withOwnRecovery returns the timeline of a group's incident. If the mail that is left in it has stopped only once, the

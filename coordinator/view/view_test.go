@@ -301,3 +301,35 @@ func TestADomainsPartOfATicketAboutRoutesHasItsOwnTitle(t *testing.T) {
 		}
 	}
 }
+
+func TestACustomerIsNotToldOfAnothersRelapse(t *testing.T) {
+	for name, c := range map[string]struct {
+		isHitAgain bool
+		want       string
+	}{
+		"only the other fails again": {false, "[opened 2 recovering 10 closed 40]"},
+		"its own mail does too":      {true, "[opened 2 recovering 10 reopened 20 recovering 30 closed 40]"},
+	} {
+		in := newOutage(named)
+		at := func(minute time.Duration) time.Time { return in.Onset.Add(minute * time.Minute) }
+		in.State, in.Impacts, in.Spans, in.Recovering, in.Closed = api.IncidentClosed, nil, nil, at(30), at(40)
+		in.Suspicions[1].To = at(9)
+		if c.isHitAgain {
+			in.Suspicions = append(in.Suspicions, api.Suspicion{Service: mine, From: at(22), To: at(29)})
+		}
+		in.Timeline = []api.Event{
+			{At: at(2), What: api.EventOpened}, {At: at(10), What: api.EventRecovering}, {At: at(20), What: api.EventReopened},
+			{At: at(30), What: api.EventRecovering}, {At: at(40), What: api.EventClosed},
+		}
+
+		var told []any
+		for _, e := range readerOf(api.Service{Name: mine, State: api.Up}).ForPublic([]api.Incident{in}, nil).Incidents[0].Milestones() {
+			if e.At.After(in.Onset) {
+				told = append(told, e.What, e.At.Sub(in.Onset).Minutes())
+			}
+		}
+		if got := fmt.Sprint(told); got != c.want {
+			t.Errorf("%s: the timeline is %s, want %s", name, got, c.want)
+		}
+	}
+}
