@@ -85,10 +85,13 @@ func (o *outage) followCourse(service string, alertedBeside []verdict.Blockage) 
 			c.isDue = false
 		}
 
-		if c.isRelapse = o.isRelapse(service, b, alerted); c.isRelapse {
-			h.relapse(lull, o.timing)
-		} else {
-			h = holdDown{}
+		// A stop can show both in the service and in its group. That is one stop, and not a relapse.
+		if i == 0 || b.From.After(all[i-1].Until) {
+			if c.isRelapse = o.isRelapse(service, b, alerted); c.isRelapse {
+				h.relapse(lull, o.timing)
+			} else {
+				h = holdDown{}
+			}
 		}
 		c.holdDown = h.duration(o.timing.Scale(firstHoldDown), o.timing)
 
