@@ -43,7 +43,7 @@ func (p *Pacer) followDoubt(now time.Time, d verdict.Doubt, plan *Plan) {
 // Either may be zero. All regions derive the same series of times from the doubt's start, and take them in turn. The
 // series ends once the ordinary schedule is as fast.
 func (p *Pacer) findSlots(now time.Time, d verdict.Doubt) (last, next time.Time) {
-	regions := (d.Regions | d.Waiting).Members()
+	regions := d.Regions.Members()
 	first := max(0, slices.Index(regions, d.Asker))
 	scheduled := p.scheduledGap(d) / time.Duration(len(regions))
 

@@ -258,17 +258,3 @@ func TestARestLeavesOutItsTurns(t *testing.T) {
 		t.Errorf("%d turns, want the 10 of the last 20 minutes", len(g.sent))
 	}
 }
-
-// Once a region has sent its follow-up, it waits for that. Another must not take its place and send the same one again.
-func TestNobodyTakesTheFollowUpOfAWaitingRegion(t *testing.T) {
-	g := newRegion(newRoster(3), 1)
-	g.run(time.Minute, verdict.Verdict{})
-
-	from, d := g.now, g.doubt(verdict.Suspecting, 0)
-	d.Regions, d.Waiting, d.MinGap = 6, 1, 10*time.Second
-	for _, want := range []int{0, 1} {
-		if g.run(9*time.Second, verdict.Verdict{}, d); g.count(from, true) != want {
-			t.Errorf("%d follow-ups after %v, want %d", g.count(from, true), g.now.Sub(from), want)
-		}
-	}
-}

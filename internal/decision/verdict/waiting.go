@@ -12,7 +12,7 @@ import (
 // addSeries asks for a series of follow-ups from those of a doubt's regions that are not waiting for their mail.
 func (f *followUps) addSeries(d Doubt) {
 	if d.Routes&^f.scope.routes == 0 {
-		d.Regions, d.Waiting = d.Regions&^f.scope.waiting, d.Regions&f.scope.waiting
+		d.Regions &^= f.scope.waiting
 	}
 	f.addDoubt(d)
 }
